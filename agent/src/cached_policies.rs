@@ -27,7 +27,7 @@ use strongroom_core::time::{ClusterTimeMs, WallTime};
 #[doc(hidden)]
 pub use self::{CachedPolicies as Promises, ReportedSource as Told, TimeBase as Reckoning};
 
-/// The document's version.
+/// The format version of the policy cache file.
 const VERSION: u32 = 1;
 /// The maximum number of concurrent runs per host, and per database server.
 const CONCURRENCY_LIMITS: (u32, u32) = (2, 1);
@@ -37,7 +37,7 @@ const CONCURRENCY_LIMITS: (u32, u32) = (2, 1);
 #[serde(rename = "Promises")]
 pub struct CachedPolicies {
     version: u32,
-    /// The last recorded value of the agent's time counter.
+    /// The last recorded value of the agent's own elapsed-time counter, which stands in for cluster time.
     counted: ClusterTimeMs,
     sources: BTreeMap<SourceId, CachedSource>,
 }
@@ -88,13 +88,13 @@ pub struct ReportedSource {
     pub host_group: HostGroup,
 }
 
-/// The base of an agent's own time counter. The counter never decreases; between two processes it follows the wall
-/// clock.
+/// The value of the agent's elapsed-time counter when this process started. The counter never decreases. Across a
+/// restart, it advances to the wall-clock time.
 #[derive(Clone, Copy, Debug)]
 pub struct TimeBase(ClusterTimeMs);
 
 impl TimeBase {
-    /// The counter's value at `since_start` after the process started.
+    /// The agent's elapsed-time counter and the wall-clock time, once this process has run for `since_start`.
     pub const fn now(&self, since_start: Duration, wall: WallTime) -> Now {
         #[expect(clippy::cast_possible_truncation, reason = "milliseconds of a process's life")]
         let passed = since_start.as_millis() as u64;
@@ -109,7 +109,8 @@ impl Default for CachedPolicies {
 }
 
 impl CachedPolicies {
-    /// Parses the document. An unreadable one counts as missing, because the coordinator will send all policies again.
+    /// Parses the cached policies. An unreadable cache counts as missing, because the coordinator will send all
+    /// policies again.
     pub fn parse(json: &[u8]) -> Option<Self> {
         serde_json::from_slice(json).ok().filter(|read: &Self| read.version == VERSION)
     }
@@ -182,7 +183,7 @@ impl CachedPolicies {
         self.contract(source)?.validate(zones).ok()?.open_s(now)
     }
 
-    /// Records the start of a run, ordered or offline.
+    /// Records the start of a run, whether the coordinator ordered it or the agent scheduled it offline.
     pub fn began(&mut self, source: SourceId, (period, attempt): (Period, u32), now: Now) {
         self.counted = now.accrued;
         if let Some(cached) = self.sources.get_mut(&source) {
@@ -217,7 +218,7 @@ impl CachedPolicies {
         plan(now, views.iter(), &caps)
     }
 
-    /// The period and attempt that identify a planned run.
+    /// The schedule period and the attempt number, which together identify a planned run.
     pub const fn named(start: &StartRun) -> (Period, u32) {
         (start.period, start.attempt)
     }
@@ -263,7 +264,7 @@ mod tests {
     use super::*;
 
     const SOURCE: SourceId = SourceId([1; 16]);
-    /// A midnight.
+    /// The time at which the tests start: midnight UTC, in Unix seconds.
     const START_S: i64 = 1_800_057_600;
 
     /// A source with an hourly backup policy.

@@ -1,4 +1,4 @@
-//! The paths and names of earlier releases. Most are of items that have moved to other crates.
+//! Keeps the module paths and names of earlier releases working. Most refer to items that have moved to other crates.
 
 pub mod engine;
 

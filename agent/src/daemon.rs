@@ -57,7 +57,7 @@ use job::JobContext;
 use offline::run_offline_scheduler;
 use runs::Runs;
 
-/// The file with the order state that survives a restart.
+/// The file that keeps the agent's accepted runs and their unacknowledged results across restarts.
 const ORDERS: &str = "orders";
 /// The lock file that the running agent holds.
 pub const LOCK: &str = "agent.lock";
@@ -192,7 +192,8 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
     }
 }
 
-/// Continues a lost agent directory's start counter in a new directory. The coordinator refuses a lower number.
+/// Initialises the count of agent starts in a directory that replaces a lost agent directory. The count continues from
+/// `last_start`, because the coordinator refuses an agent whose count has decreased.
 #[doc(hidden)]
 pub fn continue_starts(disk: Arc<dyn strongroom_platform::disk::Disk>, last_start: u64) -> Result<(), DaemonError> {
     Ok(RunStore::create_after(disk, ORDERS, last_start)?)

@@ -1,4 +1,4 @@
-//! The agent of a room, hosted in the process of a command.
+//! The embedded agent: a room's agent that runs inside a CLI command instead of as a daemon.
 //!
 //! It commits as the daemon does: a backup writes to the spool, and the [`Uploader`] uploads the packs, commits the
 //! snapshot at the coordinator, and then uploads the manifest. The daemon retries indefinitely; here the first failure
@@ -32,7 +32,7 @@ pub enum EmbeddedError {
     /// The depot or the coordinator failed.
     #[error("{why}")]
     Upload {
-        /// The stable code.
+        /// The stable error code.
         code: Code,
         /// The failure and its causes.
         why: String,
@@ -43,7 +43,7 @@ pub enum EmbeddedError {
 pub struct EmbeddedUpload {
     /// The spool.
     pub spool: SourceSpool,
-    /// The uploader of that spool.
+    /// The uploader that sends the contents of `spool` to the depot.
     pub uploader: Uploader<SourceClient>,
     /// A multi-threaded runtime, on which the upload runs.
     pub runtime: Handle,
@@ -66,7 +66,7 @@ impl EmbeddedUpload {
         spool.set_run(Some(ActiveRun { run: Some(run) }));
         let uploading = runtime.spawn(upload(uploader, spool.clone(), Arc::clone(progress)));
         let taken = take();
-        // A failed upload stops the capture, and is then the cause to report.
+        // A failed upload stops the capture. In that case, report the upload error rather than the capture's error.
         let was_stopped = progress.stop.load(Ordering::Relaxed);
         spool.set_run(None);
         if taken.is_err() {

@@ -1,7 +1,7 @@
 //! The agent's client for coordinator requests about its sources.
 //!
-//! Each change takes effect once: a source's changes are sent one at a time through their own session. Responses are
-//! validated before use.
+//! Each request that changes the coordinator's state takes effect once, because each source sends such requests one at
+//! a time through its own session. Responses are validated before use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +39,7 @@ pub use self::SourceClient as SourceGroup;
 
 /// The timeout of a request, including all retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-/// The maximum number of pages of sources: far more than one host needs.
+/// The maximum number of pages that are read when listing this agent's sources. It is far more than one host needs.
 const PAGES_MAX: usize = 4_096;
 
 /// A failed coordinator request.
@@ -87,22 +87,22 @@ pub struct Protected {
 pub struct Destination {
     /// The depot.
     pub depot: DepotId,
-    /// Its name.
+    /// The depot's name.
     pub name: String,
-    /// Its network address.
+    /// The depot's network address.
     pub address: String,
-    /// The key that its receipts are signed with.
+    /// The public key that verifies the depot's receipts.
     pub key: VerifyingKey,
-    /// The jurisdiction of its site, if the coordinator gives it.
+    /// The jurisdiction of the depot's site, if the coordinator reports it.
     pub location: Option<Location>,
 }
 
-/// The depots for a source's snapshots.
+/// The depots to which a source's snapshots must be uploaded, as the coordinator reports them.
 #[derive(Clone, Debug)]
 pub struct Route {
     /// The depots.
     pub depots: Vec<Destination>,
-    /// The availability of the snapshot on which the undelivered and future snapshots are based.
+    /// Whether the depots can obtain the base snapshot. Spooled and future increments depend on that snapshot.
     pub base: BaseState,
     /// The source's residency policy, if the coordinator sends it.
     pub policy: Option<PolicyUpdate>,
@@ -124,12 +124,13 @@ impl Route {
         Ok(Self { depots: list.depots.into_iter().map(destination).collect::<Result<_, _>>()?, base, policy })
     }
 
-    /// Whether the depots can't get the base, so that only a full snapshot can be protected.
+    /// Whether the destination depots can't obtain the base snapshot that an increment needs. If so, only a full
+    /// snapshot can be protected.
     pub fn lacks_base(&self) -> bool {
         !self.depots.is_empty() && matches!(self.base, BaseState::Unreachable | BaseState::Lost)
     }
 
-    /// Whether some depot holds the base, even if it is down.
+    /// Whether any depot holds the base snapshot, even a depot that is down.
     pub const fn base_exists(&self) -> bool {
         matches!(self.base, BaseState::Available | BaseState::Unreachable)
     }
@@ -138,9 +139,9 @@ impl Route {
 /// An upload that the coordinator has opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenedUpload {
-    /// Its id.
+    /// The upload's id.
     pub upload: UploadId,
-    /// The epoch under which it commits.
+    /// The upload epoch: the fencing number that the agent must send to commit a snapshot through this upload.
     pub epoch: u64,
 }
 
@@ -192,7 +193,8 @@ fn decode_source(listed: &Source) -> Result<Protected, GroupError> {
     Ok(Protected { source, contract, is_active: !listed.is_paused && !listed.is_disabled })
 }
 
-/// Reports this agent's sources, and returns its tasks. A leader of an earlier release has none.
+/// Reports the state of this agent's sources, and returns the agent's pending key switches and erasures. A leader whose
+/// release lacks this request yields no tasks.
 pub(crate) async fn sync_sources(members: &Members, local: &LocalSources) -> Result<AgentTasks, GroupError> {
     let request = &SyncSourcesRequest { state: serde_json::to_vec(local).unwrap_or_default() };
     let json = ask(members, |mut client| async move {
@@ -210,7 +212,8 @@ pub(crate) async fn sync_sources(members: &Members, local: &LocalSources) -> Res
     serde_json::from_slice(&json).map_err(|_| GroupError::Senseless("this agent's tasks"))
 }
 
-/// Reports a step of a recovery set's capture to the leader, which waits briefly for the other members.
+/// Tells the leader that a source has reached a step in the capture of its recovery set. Before replying, the leader
+/// waits briefly for the set's other sources.
 pub(crate) async fn reach_set_step(members: &Members, request: SetStepRequest) -> Result<SetProgress, GroupError> {
     ask(members, |mut client| {
         let request = request.clone();
@@ -233,12 +236,12 @@ pub struct SourceClient {
     session: Option<([u8; 16], u64)>,
     /// A session to continue instead of opening a new one, with its last sequence number.
     resumed: Option<([u8; 16], u64)>,
-    /// The only depot that can be reached, if there is such a limit.
+    /// If set, uploads go only to this depot, because an embedded agent can reach no other.
     only_depot: Option<DepotId>,
 }
 
 impl SourceClient {
-    /// Creates a client. Its session is opened with the first change.
+    /// Creates a client. Its session is opened by the first request that changes the coordinator's state.
     pub const fn new(members: Arc<Members>, entropy: Arc<dyn Entropy>, source: SourceId) -> Self {
         Self { members, entropy, source, session: None, resumed: None, only_depot: None }
     }
@@ -246,7 +249,7 @@ impl SourceClient {
     /// Configures the client for an embedded agent, which reaches only its room's depot.
     ///
     /// The client continues an earlier session. Sessions expire in cluster time, which hardly advances in a room, so a
-    /// new session for each backup would fill the coordinator's table.
+    /// new session for each backup would fill the coordinator's session table.
     #[must_use]
     pub fn embedded(self, depot: DepotId, session: [u8; 16], last_sequence: u64) -> Self {
         Self { resumed: Some((session, last_sequence)), only_depot: Some(depot), ..self }
@@ -257,7 +260,8 @@ impl SourceClient {
         Ok(self.route(0).await?.depots)
     }
 
-    /// The depots, and where the snapshot with the sequence number `base` is stored.
+    /// Asks the coordinator which depots to upload to, and whether the snapshot with sequence number `base` is
+    /// available to them.
     pub async fn route(&self, base: u64) -> Result<Route, GroupError> {
         let asked = GetDepotsRequest { source: self.source.0.to_vec(), base };
         let listed = ask(&self.members, |mut client| {
@@ -279,7 +283,7 @@ impl SourceClient {
         Ok(route)
     }
 
-    /// Records the result of this agent's own check of the source's residency policy.
+    /// Reports to the coordinator the result of this agent's own check of the source's residency policy.
     pub async fn report_policy(&self, report: HostReport) -> Result<(), GroupError> {
         let request = &source_report(self.source, &report);
         let reported = ask(&self.members, |mut client| async move {
@@ -288,8 +292,9 @@ impl SourceClient {
         reported.await.map(drop)
     }
 
-    /// Reports how a snapshot compares with the previous one. A cluster whose release does not support this report
-    /// still gets the snapshot, and learns of open findings from the first report after its upgrade.
+    /// Reports how a snapshot compares with the previous snapshot. If the cluster's release does not support this
+    /// report, the call succeeds, so that the snapshot is still delivered. After an upgrade, the cluster learns of the
+    /// open findings from the next report.
     pub async fn report_comparison(&self, report: &ComparisonReport) -> Result<(), GroupError> {
         let request = &source_report(self.source, report);
         let reported = ask(&self.members, |mut client| async move {
@@ -304,7 +309,7 @@ impl SourceClient {
         }
     }
 
-    /// The source's findings and recent restores.
+    /// Fetches the coordinator's record of the source's suspect-snapshot findings and recent restores.
     pub async fn comparison_context(&self) -> Result<ComparisonContext, GroupError> {
         let request = &GetSuspectsRequest { source: self.source.0.to_vec() };
         let json = ask(&self.members, |mut client| async move {
@@ -322,7 +327,8 @@ impl SourceClient {
         serde_json::from_slice(&json).map_err(|_| GroupError::Senseless("suspect snapshots"))
     }
 
-    /// Opens an upload, as part of a run if there is one, and fences the previous upload.
+    /// Opens an upload at the coordinator, as part of `run` if given. The source's previous upload is fenced, so it can
+    /// no longer commit.
     pub async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError> {
         let upload = UploadId(random_array(self.entropy.as_ref())?);
         let (id, source) = (upload.0.to_vec(), self.source.0.to_vec());
@@ -334,7 +340,7 @@ impl SourceClient {
         Ok(OpenedUpload { upload, epoch: opened.await?.epoch })
     }
 
-    /// Commits a snapshot to the source's chain. Returns whether it is protected.
+    /// Commits a snapshot to the source's chain. Returns whether the snapshot is protected.
     pub async fn commit(
         &mut self,
         OpenedUpload { upload, epoch }: OpenedUpload,
@@ -364,7 +370,8 @@ impl SourceClient {
         incidents::report(&self.members, incident).await;
     }
 
-    /// Requests a change that takes effect once, however often it is retried.
+    /// Sends a request that changes the coordinator's state. The request takes effect once, however often it is
+    /// retried.
     async fn change<F>(
         &mut self,
         ask_for: impl Fn(AgentsClient<Channel>, Option<Session>) -> F + Send + Sync,
@@ -379,7 +386,8 @@ impl SourceClient {
         self.session = Some((id, sequence));
         let session = Session { id: id.to_vec(), sequence, acknowledged_below: sequence };
         let done = ask(&self.members, |client| ask_for(client, Some(session.clone()))).await;
-        // If the outcome is unknown or the session has expired, the next change opens a new session.
+        // If the request's outcome is unknown or the session has expired, discard the session. The next state-changing
+        // request opens a new session.
         let is_refused = |error: &GroupError| {
             matches!(error, GroupError::Unanswered(Unanswered::Refused(_))) && !error.is_refusal("no-session")
         };

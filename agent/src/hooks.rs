@@ -113,7 +113,8 @@ struct HookInput<'a> {
 }
 
 impl SnapshotHooks {
-    /// Wraps a source's hooks. The freeze marker is written to `disk`.
+    /// Wraps a source's hooks. `disk` stores the marker file that lets the next process thaw a frozen application after
+    /// a crash.
     pub const fn new(hooks: Hooks, source: SourceId, name: String, disk: Arc<dyn Disk>) -> Self {
         Self { hooks, source, name, disk }
     }

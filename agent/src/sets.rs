@@ -1,11 +1,12 @@
-//! Takes a snapshot in sync with the other members of a recovery set.
+//! Takes a snapshot in sync with the other sources of a recovery set.
 //!
 //! ```text
 //! before hook ─► READY ─► freeze hook ─► FROZEN ─► open the view ─► OPENED ─► thaw hook
 //! ```
 //!
-//! At each upper-case step the member waits for the others, so every view is established while every application is
-//! frozen. A wait that times out does not fail the backup: the set's window shows how far apart the members were.
+//! At each upper-case step each source waits for the other sources, so every consistent view is established while every
+//! application is frozen. A wait that times out does not fail the backup: the set's reported time window shows how far
+//! apart the snapshots were taken.
 
 mod cluster;
 mod local;
@@ -25,34 +26,39 @@ use strongroom_connector::source::{
 use strongroom_connector::view_time;
 pub use strongroom_proto::agents::v1::SetStep;
 
-/// The barrier at which one member waits for the others.
+/// The barrier at which one source of a recovery set waits for the set's other sources.
 pub trait SetBarrier: Send + Sync {
-    /// Waits until all members are ready. Returns `None` if the source has to be captured alone.
+    /// Waits until all sources of the recovery set are ready. Returns `None` if this source has to be captured alone.
     fn gather(&self) -> Option<SetCapture>;
 
-    /// Reports a step, and waits at most `wait` for the others. Returns whether all have reached it.
+    /// Reports that this source has reached `step`, and waits at most `wait` for the recovery set's other sources.
+    /// Returns whether all sources have reached the step.
     fn reach(&self, step: SetStep, wait: Duration) -> bool;
 }
 
-/// A member's part in one capture. Dropping it releases the members that wait for this one.
+/// One source's participation in the capture of a recovery set. Dropping this value unblocks the sources that wait for
+/// this source.
 pub(crate) struct Participation<'a> {
     barrier: &'a dyn SetBarrier,
     capture: Option<SetCapture>,
-    /// How long this member waits at a step.
+    /// How long this source waits for the recovery set's other sources at each step.
     wait: Duration,
-    /// Whether its application stays frozen until the others have their views.
+    /// Whether this source has a freeze hook. If so, its application stays frozen until the set's other sources have
+    /// opened their consistent views.
     has_freeze: bool,
 }
 
 impl<'a> Participation<'a> {
-    /// Waits for the other members.
+    /// Joins the capture of a recovery set, and waits until the set's other sources are ready.
     pub(crate) fn join(barrier: &'a dyn SetBarrier, hooks: &crate::hooks::Hooks) -> Self {
-        // Both waits must fit within the time that the application may stay frozen.
+        // The source waits twice while its application is frozen: before and after opening its consistent view. Both
+        // waits together must fit within `frozen_s_max`.
         let wait = Duration::from_secs(hooks.frozen_s_max.into()) * 2 / 5;
         Self { barrier, capture: barrier.gather(), wait, has_freeze: !hooks.freeze.is_empty() }
     }
 
-    /// Wraps the source so that it opens in sync with the others. The freeze hook must run around it.
+    /// Wraps a source so that it opens its consistent view in sync with the recovery set's other sources. The caller
+    /// must apply the freeze hook outside this wrapper.
     pub(crate) const fn source(&'a self, inner: &'a dyn Source) -> SetSource<'a> {
         SetSource { inner, member: self }
     }
@@ -66,7 +72,7 @@ impl Drop for Participation<'_> {
     }
 }
 
-/// A member's source.
+/// A source that opens its consistent view in sync with the other sources of its recovery set.
 pub(crate) struct SetSource<'a> {
     inner: &'a dyn Source,
     member: &'a Participation<'a>,
@@ -85,7 +91,8 @@ impl Source for SetSource<'_> {
                 .push(Finding::warning("the recovery set", "could not be joined, so this source was captured alone"));
             return Ok(Box::new(MemberView { view, facts }));
         };
-        // A source without a point-in-time view needs the others to stay frozen until it has been read.
+        // A source without a point-in-time view does not report `Opened` yet, because the set's other applications must
+        // stay frozen until this source has been read.
         if !facts.is_spread {
             is_in_step &=
                 barrier.reach(SetStep::Opened, if *has_freeze { *wait } else { Duration::ZERO }) || !has_freeze;
@@ -105,7 +112,7 @@ impl Source for SetSource<'_> {
     }
 }
 
-/// A view whose metadata names the set.
+/// A consistent view whose metadata records the recovery set with which it was captured.
 struct MemberView {
     view: Box<dyn ConsistentView>,
     facts: SourceMetadata,

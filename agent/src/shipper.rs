@@ -25,9 +25,9 @@ use crate::spool::SegmentSpool;
 use crate::uploader::residency::check_route;
 use crate::uploader::{CoordinatorClient, DepotConnector};
 
-/// Interval between requests for the source's depots.
+/// How often the coordinator is asked which depots the source must upload to.
 const ROUTE_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval between comparisons of the spool with a depot's listing, which find segments that the depot has lost.
+/// How often the spooled segments are compared with a depot's listing, to find segments that the depot has lost.
 const LISTING_INTERVAL: Duration = Duration::from_mins(1);
 /// The minimum and maximum delay before a retry.
 const RETRY_MIN: Duration = Duration::from_millis(500);
@@ -35,7 +35,7 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 
 /// Uploads the journal of one source.
 pub struct Shipper<O> {
-    /// The segments. It also records the receipts.
+    /// The spool of journal segments to upload. It also records the depots' receipts.
     pub spool: SegmentSpool,
     /// The coordinator client.
     pub office: O,
@@ -43,7 +43,7 @@ pub struct Shipper<O> {
     pub reach: Arc<dyn DepotConnector>,
     /// The agent's copies of residency policies.
     pub policies: Arc<PolicyStore>,
-    /// The bandwidth limit, which is shared with packs.
+    /// The bandwidth limit, which journal uploads share with pack uploads.
     pub rate_limit: Option<Arc<RateLimiter>>,
 }
 
@@ -68,8 +68,8 @@ impl<O: CoordinatorClient> Shipper<O> {
         }
     }
 
-    /// Updates the depots. If the coordinator is unreachable, keeps the known depots, because they might still be able
-    /// to reach the coordinator.
+    /// Refreshes `depots` from the coordinator. If this agent can't reach the coordinator, the list is kept: the depots
+    /// might still reach the coordinator, and so still accept uploads.
     async fn update_route(&mut self, depots: &mut Vec<Destination>) -> Result<(), (Code, String)> {
         let route = self.office.route(0).await;
         if route.as_ref().err().is_none_or(|error| error.code() == Code::GroupRefused) {
@@ -124,7 +124,8 @@ struct DepotUploader {
     rate_limit: Option<Arc<RateLimiter>>,
     destination: Destination,
     needs_listing: bool,
-    /// Corrupt or conflicting segments. They are skipped, so that they don't block the next interval.
+    /// Corrupt or conflicting segments. They are skipped, so that they don't block the journal that follows the next
+    /// snapshot.
     rejected: BTreeSet<SegmentName>,
 }
 
@@ -156,7 +157,8 @@ impl DepotUploader {
                 biased;
                 _ = listings.tick() => self.needs_listing = true,
                 woken = changes.changed() => if woken.is_err() {
-                    // The spool was closed, which discards its receipts.
+                    // Closing the spool discarded its record of the depot's receipts, so request the depot's listing
+                    // again.
                     self.needs_listing = true;
                     pause(RETRY_MIN).await;
                 },
@@ -186,7 +188,8 @@ impl DepotUploader {
         for segment in self.pending() {
             match self.send(&mut upload, segment).await {
                 Ok(()) => self.spool.note_signed(depot, segment.name),
-                // Usually a snapshot has absorbed the segment meanwhile. Otherwise it stays unsigned, and is reported.
+                // The segment's file is gone, usually because a snapshot has absorbed the segment. Otherwise the
+                // segment stays without a receipt, and is reported as unconfirmed.
                 Err(ShipError::Spool(DiskError::NotFound { .. })) => self.rejected.extend([segment.name]),
                 Err(error) => {
                     self.rejected.extend((error.code() == Code::Damaged).then_some(segment.name));

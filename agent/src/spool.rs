@@ -55,7 +55,8 @@ const SPOOL: &str = "spool";
 /// The maximum size of a manifest. It allows for the body, which is bounded, and the head's lists of packs and classes.
 const MANIFEST_BYTES_MAX: u64 = 256 << 20;
 
-/// The spool of an embedded agent only buffers packs for one depot. A failed upload ends the wait for space.
+/// The spool limits of an embedded agent, which only buffers packs for one depot. The timeout can be long, because a
+/// failed upload ends a backup's wait for space.
 const EMBEDDED_LIMITS: SpoolLimits =
     SpoolLimits { bytes_max: 512 << 20, free_bytes_min: 0, patience: Duration::from_hours(24) };
 
@@ -100,7 +101,7 @@ pub struct Spool {
     freed: Condvar,
     /// Bytes of packs that were read for upload.
     sent: AtomicU64,
-    /// Set in the spool of an embedded agent.
+    /// Hard-links finished packs into the local depot. `Some` only in the spool of an embedded agent.
     link_pack: Option<Box<PackLinker>>,
 }
 
@@ -145,7 +146,8 @@ impl Spool {
                     state.indexes.insert(source, index);
                     state.journal(disk.as_ref(), source)?;
                 }
-                // The error affects only this source, and is reported again by each of its runs.
+                // Keep opening the spool: a corrupt manifest affects only its own source, and each run of that source
+                // reports the error again.
                 Err(error @ SpoolError::Manifest(_)) => {
                     tracing::error!(%source, %error, until_restart = true, "the spooled data of a source is unusable");
                 }
@@ -155,9 +157,9 @@ impl Spool {
         Ok(Self::new(disk, limits, state, None))
     }
 
-    /// Opens the spool of one source for an embedded agent; other processes may use those of other sources.
+    /// Opens one source's spool for an embedded agent. Other processes may use the spools of other sources meanwhile.
     ///
-    /// It has no free-space floor, and removes each pack as soon as the depot has it.
+    /// This spool reserves no free space on the volume, and removes each pack as soon as the depot has the pack.
     pub fn open_embedded(
         disk: Arc<dyn Disk>,
         source: SourceId,
@@ -192,7 +194,8 @@ impl Spool {
         Ok(SourceSpool { spool: Arc::clone(self), source, policy: None })
     }
 
-    /// Drops the in-memory state of a source's files, so that another process may change them. They must not be in use.
+    /// Drops the in-memory index of a source's spooled files, so that another process may change the files. This
+    /// process must no longer be using them.
     pub fn close(&self, source: SourceId) {
         let closed = self.lock().indexes.remove(&source);
         let journal = self.lock().journals.remove(&source);
@@ -285,7 +288,8 @@ impl Spool {
         true
     }
 
-    /// Removes a file. If that fails, the next process finds the file.
+    /// Removes a spooled file. A failure is only logged, because the next process finds the file again when it scans
+    /// the spool.
     fn remove(&self, path: &str) {
         if let Err(error) = self.disk.remove(path) {
             tracing::warn!(%error, path, "a file can't be removed from the spool");
@@ -309,7 +313,8 @@ pub struct SourceSpool {
 }
 
 impl SourceSpool {
-    /// A handle for a backup under this policy, which decides whether the coordinator learns the snapshot's tags.
+    /// Returns a spool handle for a backup that runs under `policy`. The policy decides whether the snapshot's tags are
+    /// reported to the coordinator.
     #[must_use]
     pub fn with_policy(&self, policy: Option<&BackupPolicy>) -> Self {
         Self { policy: policy.cloned().map(Arc::new), ..self.clone() }
@@ -334,7 +339,7 @@ impl SourceSpool {
         self.with(|index| index.manifests()).unwrap_or_default()
     }
 
-    /// The sequence number up to which everything is delivered.
+    /// The sequence number up to which all snapshots have been delivered to the depots.
     pub fn delivered(&self) -> u64 {
         self.with(|index| index.delivered()).unwrap_or_default()
     }
@@ -395,12 +400,13 @@ impl SourceSpool {
         Ok(())
     }
 
-    /// The number of times that stray packs were removed. When it changes, an upload in progress must restart.
+    /// How many times the packs of a failed backup have been removed from the spool. When this count changes, an upload
+    /// in progress must restart, because it may have queued those packs.
     pub fn strays_removed(&self) -> u64 {
         self.with(|index| index.strays_removed()).unwrap_or_default()
     }
 
-    /// Sets whether the next snapshot must be a full one, because no reachable depot has the earlier ones.
+    /// Sets whether the next snapshot must be a full snapshot, because no reachable depot has the earlier snapshots.
     pub fn set_needs_full_snapshot(&self, is_needed: bool) {
         self.with(|index| index.set_needs_full_snapshot(is_needed));
     }
@@ -442,7 +448,7 @@ impl SourceSpool {
         Ok(())
     }
 
-    /// Reads the report on a snapshot's comparison, if there is one.
+    /// Reads the report on how a snapshot compares with the previous snapshot, if the spool has that report.
     pub fn read_comparison(&self, sequence: u64) -> Result<Option<ComparisonReport>, DiskError> {
         spooled_comparison(self.spool.disk.as_ref(), self.source, sequence)
     }
@@ -507,7 +513,7 @@ struct SpoolPackSink {
     pack: PackId,
     file: Option<DurableFile>,
     bytes: u64,
-    /// The last bytes written, which are the pack's root once it is complete.
+    /// The last bytes written. Once the pack is complete, these bytes are its Merkle root.
     end: Vec<u8>,
 }
 
@@ -528,8 +534,8 @@ impl PackSink for SpoolPackSink {
         let root = MerkleRoot(self.end.as_slice().try_into().unwrap_or_default());
         let link_pack = self.spool.spool.link_pack.as_ref();
         let linked = link_pack.map_or(Ok(false), |link| link(pack, &pack_path(self.spool.source, pack)));
-        // Mark a hard-linked pack as in doubt. The uploader then asks the depot first, and finds that the pack is
-        // already there.
+        // Mark a hard-linked pack as possibly uploaded. The uploader then queries the depot before sending, and finds
+        // that the depot already has the pack.
         let is_in_doubt = matches!(linked, Ok(true));
         self.spool.with(|index| index.add_pack(WaitingPack { pack, bytes, root, is_in_doubt }));
         linked.map(drop)

@@ -60,19 +60,21 @@ const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mi
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a commit waits for depots that are slower than the first one that has signed.
 const LAG_MAX: Duration = Duration::from_secs(30);
-/// How long depots may lag before a full spool drops the data that they lack. The wait is long because the fastest
-/// depot might be fast only because it stores nothing.
+/// How long a depot may lag before a full spool drops data that the depot still lacks. The wait is long because the
+/// fastest depot might only be fast because it discards the data.
 const LAG_RETENTION: Duration = Duration::from_hours(1);
 /// Interval between checks for a lagging depot.
 const LAG_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// How long all depots may lack the base before the next snapshot is a full one. Replication may be in progress.
+/// How long all depots may lack the base snapshot before the agent falls back to a full snapshot. The wait gives the
+/// depots time to replicate the base.
 const MISSING_BASE_TIMEOUT: Duration = Duration::from_hours(1);
 /// Interval between checks whether the coordinator still assigns the same depots. While a depot is unavailable,
 /// [`LAG_CHECK_INTERVAL`] applies instead.
 const ROUTE_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 /// How long connections may take to close after everything is sent.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of extra connections per depot. On a lossy or shared link, each gets as much bandwidth as the first.
+/// Maximum number of extra connections per depot. On a lossy or shared link, each extra connection gets as much
+/// bandwidth as the first connection.
 const EXTRA_CONNECTIONS_MAX: usize = 3;
 /// The estimated remaining time above which a transfer gets an extra connection.
 const LONG_TRANSFER: Duration = Duration::from_secs(10);
@@ -101,8 +103,8 @@ pub struct UploadStatus {
     pub takes: Option<Duration>,
     /// The error that blocks commits; `None` while the upload makes progress.
     pub trouble: Option<(Code, String)>,
-    /// Whether a full snapshot is needed: no depot can store the waiting snapshots, because the depots that hold their
-    /// base are down.
+    /// Whether a full snapshot is needed. This is the case when the depots that hold the base snapshot are down, so
+    /// that no depot can store the spooled increments.
     pub needs_full_snapshot: bool,
 }
 
@@ -190,7 +192,8 @@ impl<O: CoordinatorClient> Uploader<O> {
         }
     }
 
-    /// Reads the keyring from this directory before each upload, because it may have a new epoch.
+    /// Makes the uploader reread the keyring from `folder` before each upload, because the keyring may have gained a
+    /// key epoch.
     pub(crate) fn with_keyring_in(self, folder: AgentFolder) -> Self {
         Self { folder: Some(folder), ..self }
     }
@@ -239,7 +242,7 @@ impl<O: CoordinatorClient> Uploader<O> {
             }
             failures = failures.saturating_add(1);
             pause(BACKOFF.0).await;
-            // New data in the spool ends the backoff, because its backup is waiting for a result.
+            // New data in the spool ends the backoff, because the backup that wrote the data is waiting for a result.
             changes.mark_unchanged();
             let wait = BACKOFF.0.saturating_mul(1 << failures.min(10)).min(BACKOFF.1);
             drop(tokio::time::timeout(wait, changes.changed()).await);
@@ -280,7 +283,7 @@ impl<O: CoordinatorClient> Uploader<O> {
         self.run_upload(upload, route, changes).instrument(span).await
     }
 
-    /// Requests the route from the coordinator, and records whether the next snapshot must be a full one.
+    /// Asks the coordinator which depots to upload to, and records whether the next snapshot must be a full snapshot.
     async fn route(&mut self) -> Result<Route, UploadError> {
         let route = self.office.route(self.spool.delivered()).await;
         let mut route = route.map_err(|error| {
@@ -326,7 +329,8 @@ impl<O: CoordinatorClient> Uploader<O> {
                 return Err(UploadError::Moved);
             }
             if self.spool.is_short() && self.free_spool_space(&round)? {
-                // The next session starts from a newer base.
+                // Snapshots were dropped from the spool, so end this upload session. The next session starts from a
+                // newer base snapshot.
                 return Ok(());
             }
             self.load(&mut round);
@@ -351,13 +355,13 @@ impl<O: CoordinatorClient> Uploader<O> {
         round.transfers.values().for_each(|transfer| transfer.load.close());
         let ending = async { while lanes.tasks.join_next().await.is_some() {} };
         drop(tokio::time::timeout(CLOSE_TIMEOUT, ending).await);
-        // If this request is lost, the next upload fences this one.
+        // Ignore a failure to close the upload: opening the next upload invalidates this upload anyway.
         drop(self.office.close_upload(upload).await);
         Ok(())
     }
 
-    /// Stops waiting for unresponsive or lagging depots, and checks whether any depot has the base of the new
-    /// snapshots.
+    /// Stops waiting for unresponsive or lagging depots, and checks whether any depot has the base snapshot on which
+    /// the spooled increments depend.
     fn check_lagging_depots(&mut self, round: &mut UploadSession) {
         let now = self.clock.monotonic();
         let behind = round.delivery.behind();
@@ -478,7 +482,7 @@ impl<O: CoordinatorClient> Uploader<O> {
         }
     }
 
-    /// Queues newly spooled packs for each depot, and adds new manifests to the delivery.
+    /// Queues newly spooled packs for each depot, and adds new manifests to the `Delivery` state machine.
     fn load(&self, round: &mut UploadSession) {
         for waiting in self.spool.packs() {
             if round.packs.contains_key(&waiting.pack) {
@@ -502,7 +506,8 @@ impl<O: CoordinatorClient> Uploader<O> {
         }
     }
 
-    /// Performs the steps that are ready. Returns whether there were any.
+    /// Performs the delivery steps that are ready, such as committing a snapshot or sending a manifest. Returns whether
+    /// any step was ready.
     async fn step(&mut self, round: &mut UploadSession) -> Result<bool, UploadError> {
         let steps = round.delivery.steps();
         let has_steps = !steps.is_empty();

@@ -29,7 +29,8 @@ pub(crate) const DEPOTS: [DepotId; 2] = [DepotId([1; 16]), DepotId([2; 16])];
 pub(crate) const REGIONS: [&str; 2] = ["lab-a", "lab-b"];
 pub(crate) const JURISDICTION: &str = "lab";
 
-/// Token lifetime. It allows for clocks that run at double speed and for requests delayed until all faults have ended.
+/// The lifetime of join tokens. It allows for clocks that run at double speed and for requests delayed until all faults
+/// have ended.
 const TOKEN_LIFE_MS: u64 = 40 * 60 * 1_000;
 
 /// Builds a 16-byte id from a kind and a number.
@@ -82,7 +83,7 @@ pub(crate) fn depot(DepotId(id): DepotId, key: &[u8]) -> Option<NewDepot> {
     Some(NewDepot { depot: DepotId(id), name, subject: subject("depot", id)?, facts })
 }
 
-/// Builds the command that registers the source, whose heads are signed with `signer`.
+/// Builds the command that registers the source, whose manifest heads are signed with `signer`.
 pub(crate) fn source(signer: &[u8], copies: u8) -> Option<RegisterSource> {
     let facts = SourceFacts {
         name: SourceName::new("inventory").ok()?,

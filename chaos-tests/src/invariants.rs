@@ -74,11 +74,11 @@ impl std::error::Error for InvariantViolation {}
 /// Checks the responses to the actors: the simulated clients that send administrative, enrolment and backup commands.
 #[derive(Default)]
 pub(crate) struct ActorChecks {
-    /// The identities admitted by join tokens.
+    /// Checks that each join token admits only one identity.
     pub(crate) tokens: Tokens,
-    /// The upload epochs and the heads committed under them.
+    /// Checks that no manifest head is committed under a superseded upload epoch.
     pub(crate) fences: Fences,
-    /// The snapshots reported as protected.
+    /// Checks that the snapshots reported as protected stay protected.
     pub(crate) protection: Protection,
 }
 
@@ -104,7 +104,8 @@ pub(crate) struct Invariants {
     time: Time,
     cross_region: CrossRegion,
     hand_overs: HandOvers,
-    /// The host whose member was made to diverge. Its state differs from the others' until the divergence is detected.
+    /// The host whose member's replicated state the simulation has deliberately altered. That state differs from the
+    /// other members' until the divergence is detected.
     divergent_host: Option<usize>,
     audit: Audit,
     /// Checks the responses to administrative, enrolment and backup commands.
@@ -125,12 +126,12 @@ impl Invariants {
         if self.is_divergent(host) { Ok(()) } else { self.states.applied(host, at, outcome) }
     }
 
-    /// Sets or clears the host whose member is expected to diverge.
+    /// Sets or clears the host whose member is expected to have a different replicated state from the other members.
     pub(crate) fn set_divergent(&mut self, host: Option<usize>) {
         self.divergent_host = host;
     }
 
-    /// Whether this host's member was made to diverge.
+    /// Whether the simulation has deliberately made this host's replicated state differ from the other members'.
     pub(crate) fn is_divergent(&self, host: usize) -> bool {
         self.divergent_host == Some(host)
     }
@@ -138,7 +139,8 @@ impl Invariants {
     pub(crate) fn observe(&mut self, host: usize, member: &Member) -> Result<(), InvariantViolation> {
         if !self.is_divergent(host) {
             self.digests.observe(host, member)?;
-            // A divergent member's audit events have different timestamps.
+            // The audit check also skips a member whose state was made to diverge, because that member's audit events
+            // have different timestamps.
             self.audit.observe(host, member)?;
         }
         self.logs.observe(host, member)?;
@@ -164,7 +166,7 @@ impl Invariants {
         self.cross_region.place(id, region);
     }
 
-    /// Checks an entry that a member has acknowledged as applied.
+    /// Checks a Raft log entry that a member has acknowledged as applied.
     pub(crate) fn acknowledged(&self, member: &Member, at: Position) -> Result<(), InvariantViolation> {
         self.cross_region.acknowledged(member, at)
     }
@@ -189,7 +191,7 @@ impl Invariants {
         Digests::check_final(host, member)?;
         self.effects.check_final(member)?;
         if host > 0 {
-            // All states are equal at this point, so checking one is enough.
+            // All members have the same replicated state by now, so the remaining checks run only on host 0.
             return Ok(());
         }
         self.audit.check_final(member.machine().rows())?;

@@ -9,9 +9,9 @@
 //!
 //! A run has a fault phase, followed by a healing phase in which every snapshot must reach its depots before a
 //! deadline. Everything runs on one thread and one runtime, whose clock skips ahead to the next timer, so a seed always
-//! gives the same run. The coordinator is only its state machine, which may respond, be unavailable, or apply a command
-//! and lose the response. [`crate::world`] tests the cluster itself under faults, and [`regions`] runs members, agents
-//! and depots together.
+//! gives the same run. A stub runs the coordinator's state machine without Raft. The stub may respond, be unavailable,
+//! or apply a command and lose the response. [`crate::world`] tests the cluster itself under faults, and [`regions`]
+//! runs members, agents and depots together.
 
 mod agent;
 mod depot;
@@ -52,14 +52,14 @@ pub use self::PersistentFault as Ordeal;
 /// Interval between checks for whether every snapshot has reached its depots.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The result of a run.
+/// The result of a simulation run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     /// A digest of all recorded events, in order.
     pub trace: [u8; 32],
     /// The number of snapshots that the agent spooled. All of them are protected at the end of the run.
     pub snapshots: u64,
-    /// The number of snapshots taken but not yet committed when the healing phase began.
+    /// The number of snapshots taken but not yet committed when fault injection ended.
     pub waited: u64,
     /// The peak number of upload connections to one depot.
     pub lanes_max: usize,
@@ -71,7 +71,7 @@ pub struct Report {
     pub faults: BTreeMap<&'static str, u64>,
 }
 
-/// All components of a run.
+/// All components of a simulation run.
 struct Site {
     plan: Plan,
     log: Arc<EventLog>,
@@ -87,7 +87,7 @@ pub fn run(plan: Plan) -> Result<Report, InvariantViolation> {
     on_virtual_time(async { Site::set_up(plan)?.run_to_end().await })
 }
 
-/// Runs a simulation on this thread. A panic in one of its tasks fails it.
+/// Runs a simulation on this thread. A panic in any spawned task fails the simulation.
 fn on_virtual_time<T>(
     simulation: impl Future<Output = Result<T, InvariantViolation>>,
 ) -> Result<T, InvariantViolation> {
@@ -120,7 +120,7 @@ fn count_panics() {
 }
 
 impl Drop for Site {
-    /// Processes and hosts form reference cycles, so the processes must be stopped to be freed.
+    /// Stops the simulated processes. They form reference cycles with their hosts, and would otherwise never be freed.
     fn drop(&mut self) {
         self.agent.stop(Unsynced::Lost);
         self.depots.iter().for_each(|depot| depot.stop(Unsynced::Lost));

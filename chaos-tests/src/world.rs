@@ -96,7 +96,7 @@ impl Ord for Scheduled {
     }
 }
 
-/// The result of a run.
+/// The result of a simulation run.
 #[derive(Debug)]
 pub struct Report {
     /// A digest of all traced events, in order.
@@ -111,7 +111,7 @@ pub struct Report {
     pub batch_largest: usize,
     /// The injected faults, counted by kind.
     pub faults: BTreeMap<&'static str, u64>,
-    /// The successful commands of the actors (see the `actors` module), counted by action.
+    /// The successful commands of the scripted clients in the `actors` module, counted by kind of command.
     pub done: BTreeMap<&'static str, u64>,
 }
 
@@ -253,8 +253,8 @@ impl World {
         self.trace.update(detail);
     }
 
-    /// Whether the cluster has recovered: all members are running voters with equal states, one leads (in the preferred
-    /// region, if any), and all clients have finished.
+    /// Whether the cluster has recovered: all members are running voters with equal states, exactly one member is the
+    /// leader (in the preferred region, if any), and all clients have finished.
     fn has_recovered(&self) -> bool {
         let members: Vec<_> = self.hosts.iter().filter_map(|host| host.member.as_ref()).collect();
         let wanted = self.hosts.len();

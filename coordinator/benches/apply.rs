@@ -1,9 +1,9 @@
-//! Measures the state machine's throughput in commands per second, and the time that placement takes, over an in-memory
-//! base.
+//! Measures the state machine's throughput in commands per second, and the time to choose depots for sources. An
+//! in-memory store replaces the state store.
 //!
-//! Entries are applied in batches of 1,000. Each batch is flushed to the base as the store would do, outside the
-//! measured time. Run `cargo bench -p strongroom-coordinator --bench apply` on an otherwise idle machine. `-- --json
-//! FILE` writes the results.
+//! Raft log entries are applied in batches of 1,000. Each batch is flushed to the in-memory store, outside the measured
+//! time. Run `cargo bench -p strongroom-coordinator --bench apply` on an otherwise idle machine. `-- --json FILE`
+//! writes the results.
 
 #[path = "apply/placement.rs"]
 mod placement;
@@ -136,7 +136,7 @@ fn print(what: &str, figure: u128, unit: &str) {
 
 fn id(number: u64) -> [u8; 16] {
     let mut id = [0; 16];
-    // Distributed like random ids.
+    // Scramble the number, so that the ids are distributed like random ids.
     id[..8].copy_from_slice(&number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
     id
 }
@@ -206,7 +206,7 @@ fn snapshot_facts(number: u64) -> SnapshotFacts {
     }
 }
 
-/// Builds the commit of a snapshot that adds one pack and drops the previous pack.
+/// Builds the command that commits a snapshot. The snapshot adds one pack and drops the previous snapshot's pack.
 fn commit(number: u64) -> Command {
     let facts = snapshot_facts(number);
     let added = vec![AddedPack { pack: PackId(id(number)), bytes: 1 << 20, root: MerkleRoot(hash(number)) }];

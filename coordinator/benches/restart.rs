@@ -2,9 +2,10 @@
 //!
 //! `cargo bench -p strongroom-coordinator --bench restart` bootstraps a cluster, commits the snapshots in batches
 //! through the state machine as a cluster would, and forces a new single-member cluster from that state. The member
-//! then runs as a separate process, and is killed and restarted. The time runs from its start until an operator has
-//! read all counts. The memory is the kernel's high-water mark of its resident set. `-- --snapshots N` and `-- --rounds
-//! N` change the size, and `-- --json FILE` writes the results.
+//! then runs as a separate process, and is killed and restarted. The time is measured from the start of the process
+//! until an operator's request for the cluster's counts is answered. The memory is the kernel's high-water mark of the
+//! process's resident set. `-- --snapshots N` and `-- --rounds N` change the size, and `-- --json FILE` writes the
+//! results.
 
 #![expect(
     clippy::expect_used,
@@ -74,7 +75,8 @@ fn machine() -> Machine {
     Machine { clock: Arc::new(SystemClock), entropy: Arc::new(SystemEntropy) }
 }
 
-/// Creates a member with a full catalogue. Returns its directory and the size of its state in bytes.
+/// Creates a member whose catalogue has `snapshots` entries. Returns the member's directory and the size of its state
+/// in bytes.
 async fn prepare(folder: &Path, snapshots: u64) -> (std::path::PathBuf, u64) {
     let (first, successor_home) = (folder.join("first"), folder.join("anew"));
     let port = std::net::TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address").port();

@@ -1,4 +1,5 @@
-//! Gives the only source of a stopped room a history of hourly snapshots without data, for `bench/retention.py`.
+//! Records a long history of hourly snapshots for the only source of a stopped room. The snapshots have no data, and
+//! are input for `bench/retention.py`.
 //!
 //! Usage: `long_history ROOM SNAPSHOTS`. The room is of no other use afterwards.
 
@@ -70,7 +71,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         member.submit_all(commands)?;
     }
     drop(member);
-    // Opening the member again flushes the log's entries to the state store.
+    // Opening the member again flushes the changes in the Raft log to the state store.
     LocalMember::open(&disk, Arc::new(SystemClock), &SystemEntropy, Actor::System)?;
     Ok(())
 }

@@ -31,7 +31,8 @@ impl Coded for Unreadable {
     }
 }
 
-/// Returns the code for an unusable member: the disk's code if the cause is a full or failed volume.
+/// Returns the stable code for an error that makes the member unusable. If the underlying cause is a full or failed
+/// volume, the disk error's code is used.
 fn code_of_cause(error: &(dyn Error + 'static)) -> Code {
     let mut next = Some(error);
     while let Some(error) = next {

@@ -1,12 +1,12 @@
 //! The coordinator daemon: a member's directory, its creation, and its lifecycle from start to stop.
 //!
 //! Defines the order of startup and shutdown: what is read before the member opens, when readiness is reported, and
-//! what is handed over before it exits. All persistent data is in the directory:
+//! what is handed over to other members before the process exits. All persistent data is in the directory:
 //!
 //! ```text
 //! DIR/config.toml     names and addresses; written last, so a directory without it is incomplete
 //! DIR/data/           the member's state, log and identity
-//! DIR/identity/       root.pem · identity.pem (certificates and key) · issuer.pem (the same for its issuer)
+//! DIR/identity/       root.pem · identity.pem (certificates and key) · issuer.pem (issuer certificate and key)
 //! DIR/operator/       the first operator's identity, created by `init`; may be moved elsewhere
 //! DIR/root/           the root key, created by `init`; should be moved offline
 //! ```

@@ -130,15 +130,15 @@ impl fmt::Debug for MemberId {
     }
 }
 
-/// Identifies a cluster in its current epoch. Two clusters forced from the same survivor have the same epoch but
-/// different founders, so neither can mistake the other for itself.
+/// Identifies a cluster together with its cluster epoch, which increases whenever a new cluster is forced. Two clusters
+/// forced from the same surviving member have the same id and epoch, so `founder` is included to tell them apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GroupIdentity {
     /// The cluster's permanent id.
     pub cluster: ClusterId,
     /// The number of times that a new cluster was forced.
     pub epoch: ClusterEpoch,
-    /// The member that started this epoch. Its id is random and never reused.
+    /// The first member of this cluster epoch. Member ids are random and never reused.
     pub founder: MemberId,
 }
 

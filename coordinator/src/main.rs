@@ -13,8 +13,8 @@ use strongroom_host::{Notify, chain_of};
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::rng::SystemEntropy;
 
-/// A member allocates and frees many small objects on several threads, which takes a fifth of its time with the system
-/// allocator (`docs/reference/benchmarks.md`).
+/// Uses mimalloc, because a member allocates and frees many small objects on several threads. With the system
+/// allocator, that takes a fifth of the member's time (`docs/reference/benchmarks.md`).
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
@@ -34,7 +34,7 @@ fn main() -> ExitCode {
         }
         Err(error) => {
             let code = error.code();
-            // If stderr is closed, there is nowhere to report that.
+            // Ignore a failed write to stderr, because there is nowhere left to report it.
             let _ = writeln!(std::io::stderr(), "error {code}: {}\n  next: {}", chain_of(&error), code.remedy());
             ExitCode::from(code.exit())
         }

@@ -1,7 +1,7 @@
 //! One member of the cluster: the replicated log, the state machine and the state store.
 //!
-//! Three invariants connect them: nothing is acknowledged before a quorum has it on disk; the state is never flushed
-//! past the log's durable commit index; and the log is compacted only up to the flushed state. A member is a
+//! Three invariants connect these parts: nothing is acknowledged before a quorum has it on disk; the state is never
+//! flushed past the log's durable commit index; and the log is compacted only up to the flushed state. A member is a
 //! deterministic core: it takes an event, and passes effects to an [`Outbox`] as they occur. Its only I/O goes through
 //! the injectable `Disk`, so the simulation runs it unchanged.
 //!
@@ -13,10 +13,11 @@
 //! ```
 //!
 //! **Everything acknowledged survives a crash.** The identity file identifies the member, the log records its progress,
-//! and the log's compaction record (`CompactionPoint`) names the matching generation of the state.
+//! and the log's compaction record (`CompactionPoint`) names the generation of the state file that belongs with the
+//! log.
 //!
 //! **Any error is fatal**: the member must be dropped and reopened from disk. Some errors also write a quarantine
-//! marker, which prevents it from ever being opened under the same id.
+//! marker, which prevents the member from ever being reopened under the same id.
 
 mod cluster_time;
 mod config;
@@ -92,7 +93,7 @@ pub use self::{
     TemporaryFile as PassingFile,
 };
 
-/// Maximum number of entries by which a learner may lag when it is promoted to voter.
+/// Maximum number of Raft log entries by which a learner may lag when it is promoted to voter.
 const LAG_MAX: u64 = 1_000;
 /// Number of election timeouts after which the outcome of a pending proposal is reported as unknown.
 const PROPOSAL_TIMEOUT_ELECTIONS: u32 = 4;
@@ -111,7 +112,7 @@ pub struct Member {
     scan_phase: corruption::ScanPhase,
 }
 
-/// The parts of a member that the Raft Ready loop modifies.
+/// The parts of a member that are modified while the `raft` crate's output (`Ready`) is processed.
 struct Core {
     disk: Arc<dyn Disk>,
     lock: FolderLock,
@@ -124,14 +125,14 @@ struct Core {
     snapshots: Snapshots,
     divergence: Divergence,
     accrual: ClusterClock,
-    /// The highest boot number seen from each peer.
+    /// The highest boot number seen from each peer. A member's boot number increases each time the member starts.
     boots: BTreeMap<MemberId, u64>,
-    /// The flush in progress, if any.
+    /// The flush of applied state to the state store that is in progress, if any.
     flushing: Option<Flushing>,
     flushed: Position,
-    /// Whether a job that scans the state's rows is running.
+    /// Whether a background job is scanning the state store's rows for corruption.
     is_scanning: bool,
-    /// What is known about the integrity of the state's rows.
+    /// Whether the state store's rows are known or suspected to be corrupt.
     integrity: Integrity,
 }
 
@@ -141,12 +142,13 @@ impl Member {
         &self.core.identity
     }
 
-    /// Whether it uses the Raft timing for a WAN.
+    /// Whether the member uses the Raft timing for a WAN.
     pub fn is_wan(&self) -> bool {
         self.config.timing == MemberConfig::WAN.timing
     }
 
-    /// A weak handle to the lock on the member's directory, for code that writes there on its behalf.
+    /// Returns a weak handle to the lock on the member's directory, for code that writes to the directory on the
+    /// member's behalf.
     pub fn folder(&self) -> FolderShares {
         self.core.lock.shares()
     }
@@ -156,7 +158,7 @@ impl Member {
         self.group.standing()
     }
 
-    /// The applied state.
+    /// The state machine, which reflects the Raft log entries applied so far.
     pub const fn machine(&self) -> &Machine {
         &self.core.machine
     }
@@ -166,18 +168,20 @@ impl Member {
         &self.group
     }
 
-    /// Handles an event, and then runs the Ready loop until it is idle.
+    /// Handles an event, and then processes Raft's pending work (the `Ready` loop) until none is left.
     pub fn handle(&mut self, event: Event, out: &mut dyn Outbox) -> Result<(), MemberError> {
         self.take(event, out)?;
         self.turn(out)
     }
 
-    /// Handles an event without running the Ready loop, so that several events can share one log write.
+    /// Handles an event, but leaves the resulting Raft work for the next call to `turn`, so that several events can
+    /// share one Raft log write.
     pub fn take(&mut self, event: Event, out: &mut dyn Outbox) -> Result<(), MemberError> {
         self.dispatch(event, out).map_err(|error| self.core.quarantine_if_corrupt(error))
     }
 
-    /// Runs the Ready loop until it is idle.
+    /// Processes Raft's pending work (the `Ready` loop) until none is left: writes log entries, sends messages and
+    /// applies committed entries.
     pub fn turn(&mut self, out: &mut dyn Outbox) -> Result<(), MemberError> {
         self.run_until_idle(out).map_err(|error| self.core.quarantine_if_corrupt(error))
     }
@@ -197,7 +201,8 @@ impl Member {
                 Ok(())
             }
             Event::Transfer { to } => {
-                // A failed transfer is not an error: the caller checks which member is the leader.
+                // A failed leadership transfer is not an error. The caller learns the outcome by checking which member
+                // is the leader.
                 self.group.transfer(to).ok();
                 Ok(())
             }
@@ -246,7 +251,8 @@ impl Member {
         self.flush_if_due(true, out)
     }
 
-    /// Number of applied entries that are not flushed yet, and that a restart would apply again.
+    /// The number of applied Raft log entries whose changes are not yet flushed to the state store. A restart would
+    /// apply these entries again.
     pub const fn unflushed(&self) -> u64 {
         self.core.machine.position().index.0.saturating_sub(self.core.flushed.index.0)
     }
@@ -271,8 +277,8 @@ impl Member {
         }
     }
 
-    /// Returns an envelope's sender, unless the envelope is not for this member or is from a superseded boot of the
-    /// sender.
+    /// Returns an envelope's sender. Returns `None` if the envelope is not addressed to this member, or was sent before
+    /// the sender's latest known restart.
     fn sender(&mut self, envelope: &Envelope) -> Option<MemberId> {
         let identity = &self.core.identity;
         let is_ours = envelope.cluster == identity.cluster.0.as_slice()
@@ -292,7 +298,8 @@ impl Member {
             tracing::debug!(%from, "a message of one that is no member was dropped");
             return Ok(());
         }
-        // A follower that can't flush stops accepting entries once its backlog is full.
+        // If a full disk blocks the state flush, a follower stops accepting Raft log entries once its backlog of
+        // unflushed changes exceeds the limit.
         let takes_entries = !(self.core.is_waiting() && self.is_behind());
         match self.group.receive(from, message, takes_entries) {
             Ok(()) => Ok(()),
@@ -304,9 +311,11 @@ impl Member {
         }
     }
 
-    /// Whether to pass a message from this sender to Raft. A removed member is always ignored. An unknown sender may
-    /// have been added by entries that this member lacks, and may even be the leader. Its leader and candidate messages
-    /// are accepted, because Raft checks their term and log; its unsolicited responses are dropped.
+    /// Whether to pass a message from this sender to Raft. A removed member is always ignored.
+    ///
+    /// An unknown sender may have been added by log entries that this member lacks, and may even be the leader.
+    /// Messages that it sends as a leader or candidate are therefore accepted, since Raft checks their term and log
+    /// position. Responses from an unknown sender are unsolicited, and are dropped.
     fn accepts_sender(&self, from: MemberId, message: &LogMessage) -> Result<bool, MemberError> {
         if self.core.machine.configuration().has(from) {
             return Ok(true);
@@ -338,8 +347,8 @@ impl Member {
             return Ok(());
         }
         if self.group.standing().role == Role::Leader && !self.is_enabled(request.command.feature_level())? {
-            // The command's feature level is not enabled yet. An older member that can't decode the entry would reject
-            // it while the others apply it.
+            // Refuse the command, because the cluster has not enabled the feature level that it needs. A member on an
+            // older release could not decode the log entry, and would reject it while the other members apply it.
             out.answer(ticket, Answer::Refused(Refusal::UnknownVersion));
             return Ok(());
         }
@@ -382,9 +391,11 @@ impl Member {
         Ok(())
     }
 
-    /// Returns the request to record with a membership change, or the reason for not proposing it. The leader checks
-    /// the request against its own state first, because the Raft configuration changes even if the state machine
-    /// rejects the entry.
+    /// Returns the encoded request to store in a membership change's log entry, or the reason for not proposing the
+    /// change.
+    ///
+    /// The leader first checks the request against its own state. A rejection by the state machine would come too late,
+    /// because a committed entry changes the Raft configuration regardless.
     fn prepare_change(
         &mut self,
         change: &Change,
@@ -395,7 +406,8 @@ impl Member {
         }
         if let Change::Promote { learner, .. } = change {
             if self.core.integrity == Integrity::Corrupt {
-                // With a second voter, this member would be quarantined for its corrupt rows, leaving no majority.
+                // This member runs with corrupt state rows only because it is the sole voter. After promoting a second
+                // voter it would be quarantined, leaving the cluster without a majority.
                 return Ok(Err(Answer::Damaged));
             }
             if !self.has_caught_up(*learner) {
@@ -456,7 +468,8 @@ impl Member {
         out.standing(now);
     }
 
-    /// Leaves a joint configuration that has lasted too long. The `raft` crate fails to do so after a leader change.
+    /// Proposes leaving a Raft joint configuration that has lasted too long. The `raft` crate normally leaves a joint
+    /// configuration automatically, but fails to after a leader change.
     fn leave_stuck_joint_config(&mut self) {
         let is_ours = self.core.machine.configuration().is_joint() && self.standing.role == Role::Leader;
         self.joint_ticks = if is_ours { self.joint_ticks + 1 } else { 0 };
@@ -475,7 +488,7 @@ fn is_up_to_date(progress: &Progress, committed: LogIndex) -> bool {
 }
 
 impl Core {
-    /// Creates an envelope from this member.
+    /// Wraps `content` in an envelope addressed from this member to member `to`.
     fn envelope(&self, to: MemberId, content: Content) -> Envelope {
         Envelope {
             cluster: self.identity.cluster.0.to_vec().into(),
@@ -488,7 +501,7 @@ impl Core {
         }
     }
 
-    /// Writes the quarantine marker, so that this member's id is never used again.
+    /// Writes the quarantine marker file, which prevents this member from ever being opened again under the same id.
     fn quarantine(&self, error: MemberError) -> MemberError {
         match quarantine::note(&self.disk, &error) {
             Ok(()) => error,

@@ -10,8 +10,9 @@
 //! them. The default is to deny, and a `forbid` overrides any `permit`. A request that can't be built, such as one for
 //! an action that is not in the schema, is denied. If the policies can't be parsed, everything is denied.
 //!
-//! The leader decides from its own rows before it proposes a command. The operator might be removed before the command
-//! is applied, so the state machine ([`crate::state`]) checks the operator again, without Cedar.
+//! The leader decides from its own copy of the state before it proposes a command. The operator who sent the command
+//! might be removed before the command is applied, so the state machine ([`crate::state`]) checks the operator again,
+//! without Cedar.
 //!
 //! Decisions are cached. A caller consists only of its kind, its roles and three flags, so the cache stays small.
 
@@ -33,7 +34,7 @@ use crate::state::{Decision, Verdict};
 
 const SCHEMA: &str = include_str!("policy/strongroom.cedarschema");
 
-/// The policies in the order in which they are hashed.
+/// The Cedar policy files as (name, text), in the order in which they are hashed.
 const POLICIES: [(&str, &str); 4] = [
     ("agents.cedar", include_str!("policy/agents.cedar")),
     ("denied.cedar", include_str!("policy/denied.cedar")),
@@ -117,8 +118,8 @@ impl Policy {
         Ok(policy)
     }
 
-    /// Loads the policies without validation. They are compiled in, so a test validates them once, and processes need
-    /// not do so at startup.
+    /// Loads the Cedar policies without validating them against the schema. The policies are compiled in and a test
+    /// validates them, so validation at startup is unnecessary.
     fn parse() -> Result<Self, PolicyError> {
         let (schema, _) = Schema::from_cedarschema_str(SCHEMA).map_err(Box::new)?;
         let text: String = POLICIES.iter().map(|(_, text)| *text).collect();

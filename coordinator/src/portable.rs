@@ -16,7 +16,7 @@ use strongroom_core::kept_state::WINDOW_LOG_MAX;
 use crate::state::base::rows::RawRows;
 use crate::state::base::transfer::TransferDigests;
 
-/// Maximum key size. A key is a tag and two ids, or a tag and a text of at most 255 bytes.
+/// The maximum size of a state row's key. A key is a table tag, followed by two ids or by a text of at most 255 bytes.
 const KEY_BYTES_MAX: usize = 1_024;
 /// Maximum value size. No row is larger than the request that created it.
 const VALUE_BYTES_MAX: usize = 2 * 1024 * 1024;
@@ -24,12 +24,13 @@ const VALUE_BYTES_MAX: usize = 2 * 1024 * 1024;
 const END: u16 = u16::MAX;
 /// The Zstandard level. Rows are repetitive, so this level compresses them well and keeps up with the disk.
 const LEVEL: i32 = 3;
-/// Maximum number of rows in a page.
+/// The maximum number of state rows in a page, which is the batch in which rows are read or written.
 pub const ROWS_AT_ONCE: usize = 4_096;
-/// Size at which a page ends, however few rows it has, so that the writer can't control the reader's memory use.
+/// The size at which the reader ends a page (a batch of rows), however few rows it has. This bounds the reader's memory
+/// use on untrusted input.
 pub const PAGE_BYTES: usize = 4 * 1024 * 1024;
 
-/// Why rows can't be written or read.
+/// An error from writing or reading state rows in the portable format.
 #[derive(Debug, thiserror::Error)]
 pub enum PortableError {
     /// The underlying reader or writer failed.
@@ -100,7 +101,7 @@ impl<W: Write> RowsWriter<W> {
     }
 }
 
-/// Key and value.
+/// The key and value of a state row.
 type Row = (Vec<u8>, Vec<u8>);
 
 /// Reads rows in the portable format.
@@ -167,7 +168,7 @@ impl<R: Read> RowsReader<R> {
         Ok(Some((key, value)))
     }
 
-    /// Nothing may follow the last row.
+    /// Checks that no data follows the last row.
     fn end(&mut self) -> Result<(), PortableError> {
         if self.rows.read(&mut [0])? > 0 {
             return Err(PortableError::Damaged { what: "unexpected data follows its last row" });

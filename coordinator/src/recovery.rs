@@ -1,7 +1,8 @@
 //! Disaster recovery for a cluster that has lost its quorum or all its disks.
 //!
-//! Every tool here inspects before it acts, and none modifies what it inspects. A survivor's directory stays unchanged,
-//! and the new epoch starts in another directory with a new member id.
+//! Every tool here inspects before it acts, and none modifies what it inspects. The directory of a surviving member (a
+//! survivor) stays unchanged. The recovered cluster starts a new cluster epoch in another directory, with a new member
+//! id.
 //!
 //! ```text
 //! survivors' directories ── Survivor::look ──► Survey ──► Plan::of ──► what may be lost, and which log to use
@@ -15,8 +16,8 @@
 //! fails with a separate error. Only data that was read and found invalid marks a member as unreliable.
 //!
 //! **What can be lost.** With a majority gone, a committed entry might be missing from every survivor. The plan lists
-//! the members that could have had one, and the survivors' entries beyond their known commit index. Those entries are
-//! kept, because a client may have been told that they succeeded.
+//! the members that could have held such an entry, and the survivors' entries beyond their known commit index. Those
+//! entries are kept, because a client may have been told that they succeeded.
 
 pub mod backup;
 pub mod plan;

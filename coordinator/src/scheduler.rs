@@ -8,9 +8,9 @@
 //! ```
 //!
 //! This module is pure: it has no socket, clock or thread, and `server::scheduler` drives it. Its decisions are only
-//! proposals. Each is checked against the state when it is applied, so a deposed leader, or one that read a stale page,
-//! starts nothing twice. A run's id is derived from its source and its number, so a proposal with an unknown outcome
-//! can be retried.
+//! proposals. Each is checked against the state when it is applied, so a deposed leader, or a leader with outdated
+//! cached sources, starts no run twice. A run's id is derived from its source and that source's run count, so a
+//! proposal with an unknown outcome can be retried.
 //!
 //! The scheduler adds three rules to those of the planner in `core::schedule`:
 //!

@@ -10,9 +10,10 @@
 //! ```
 //!
 //! A command takes effect completely or is rejected and writes nothing. An unreadable row stops the member, because an
-//! answer from part of the state would fork the cluster. The cost of a command is bounded: by `ROWS_WRITTEN_MAX` for most,
-//! and by [`catalog::packs::PACKS_LIVE_MAX`] for commits and receipts. No command carries a class name, a record, the
-//! address of a protected system or a key in clear; the only secret is that of an operator's authenticator.
+//! answer from part of the state would make the members diverge. The cost of a command is bounded: by
+//! `ROWS_WRITTEN_MAX` for most, and by [`catalog::packs::PACKS_LIVE_MAX`] for commits and receipts. No command carries
+//! a class name, a record, the address of a protected system or a key in clear; the only secret is that of an
+//! operator's authenticator.
 //!
 //! Each module below imports only those listed before it; a test enforces this.
 

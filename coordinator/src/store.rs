@@ -2,15 +2,16 @@
 //!
 //! `redb` runs on the injectable `Disk`, so the simulation uses the same engine. Each flush is one two-phase
 //! transaction: a crash leaves the state of either the previous flush or this one, and opening needs no repair.
-//! Checksums verify the file's content; the log names the generation, and so determines which file is the right one.
+//! Checksums verify the file's content; state files are numbered by generation, and the Raft log records which
+//! generation is current.
 //!
 //! Reads share one view (a `redb` read transaction), which each flush replaces. A view that outlived many flushes would
 //! make the file grow without bound.
 //!
 //! **A corrupt file** always results in an error, although `redb` panics on some corruption and returns wrong data for
-//! other kinds. Each value therefore has a checksum over its row, and a row that fails it is never returned. Missing
-//! rows are detected by an incremental integrity scan. A file written by an earlier build is not corrupt, and is
-//! recognised by its table name.
+//! other kinds. Each value therefore has a checksum over its row, and a row that fails its checksum is never returned.
+//! Missing rows are detected by an incremental integrity scan. A file written by an earlier build is not corrupt, and
+//! is recognised by its table name.
 //!
 //! **A full disk** fails only the flush. `redb` rejects all calls after an I/O error, so the same file is reopened at
 //! the last successful flush, and the changed rows can be flushed again later. A concurrent read waits for the
@@ -48,7 +49,8 @@ pub use self::{DatabasePanic as Contradiction, StateBuilder as Building};
 
 /// The directory of the state's files.
 pub const DIR: &str = "state";
-/// All rows, by tagged key. Each value is followed by a CRC-32C over the key and the value.
+/// All state rows. Each key starts with the tag of its table. Each value is followed by a CRC-32C over the key and the
+/// value.
 const ROWS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("sealed rows");
 /// The table in which earlier builds stored the rows, without checksums.
 const EARLIER_ROWS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("rows");
@@ -105,9 +107,9 @@ impl<E: Into<redb::Error>> From<EngineError<E>> for StoreError {
     }
 }
 
-/// Applies `judge` to the I/O error inside a `redb` error, which `redb` does not expose as a source. Returns
-/// `Some(true)` for an error that reports an earlier I/O failure or a file from another `redb` version, and `None` for
-/// any other error.
+/// Classifies a `redb` error. If it contains an I/O error, which `redb` does not expose through `source()`, returns the
+/// result of `judge` for that I/O error. Returns `Some(true)` if it reports an earlier I/O failure, or a file from
+/// another `redb` version. Returns `None` for any other error.
 pub fn is_refused(
     error: &(dyn std::error::Error + 'static),
     judge: impl FnOnce(&std::io::Error) -> bool,
@@ -126,23 +128,23 @@ pub fn is_refused(
 /// Wraps any of the `redb` error types.
 struct EngineError<E>(E);
 
-/// Converts a `redb` result into ours.
+/// Converts the error of a `redb` result into a `StoreError`.
 fn engine<T, E: Into<redb::Error>>(result: Result<T, E>) -> Result<T, StoreError> {
     Ok(result.map_err(EngineError)?)
 }
 
-/// The path of a generation of the state.
+/// The path of the state file with this generation number.
 pub fn path(generation: u64) -> String {
     format!("{DIR}/{generation:016x}.redb")
 }
 
-/// Returns the generations of the state on a disk, in ascending order.
+/// Returns the generation numbers of the state files on a disk, in ascending order.
 pub fn generations(disk: &dyn Disk) -> Result<Vec<u64>, DiskError> {
     let number = |name: &str| u64::from_str_radix(name.strip_suffix(".redb")?, 16).ok();
     Ok(disk.list(DIR)?.iter().filter_map(|entry| number(&entry.name)).collect())
 }
 
-/// The path at which a state is staged before it becomes a generation.
+/// The temporary path at which a state file is built before it gets its generation number.
 pub fn staged_path(name: &str) -> String {
     format!("{DIR}/{name}.staged")
 }
@@ -159,11 +161,12 @@ pub fn discard(disk: &Arc<dyn Disk>, path: &str) -> Result<(), DiskError> {
 pub struct Store {
     file: Arc<dyn DiskUpdate>,
     open: RwLock<Open>,
-    /// The integrity scan's progress. Locked during a scan step, and during a write until the database is usable again.
+    /// The integrity scan's progress. The mutex is held during each scan step and each write, including any reopening
+    /// of the database after a failed write.
     changing: Mutex<Count>,
 }
 
-/// The open database, and the view of the last flush.
+/// The open database, and a read transaction that sees the last flush.
 #[derive(Clone)]
 struct Open {
     database: Arc<Guarded<Database>>,
@@ -185,19 +188,19 @@ impl Open {
         Ok(Self { database, view, is_disk_full })
     }
 
-    /// Replaces the view with one of the current contents.
+    /// Replaces the shared read transaction with a new one, which sees the database's current contents.
     fn renewed(self) -> Result<Self, StoreError> {
         Ok(Self { view: view(&self.database)?, ..self })
     }
 }
 
 impl Store {
-    /// Durably creates a state with these rows at `path`, which must not exist.
+    /// Durably creates a state file with these rows at `path`, which must not exist.
     pub fn create(disk: &Arc<dyn Disk>, path: &str, rows: &Layer) -> Result<(), StoreError> {
         StateBuilder::begin(disk, staged_path("new"), rows)?.finish(path)
     }
 
-    /// Opens an existing state.
+    /// Opens an existing state file.
     pub fn open(disk: &dyn Disk, path: &str) -> Result<Self, StoreError> {
         Self::open_with(disk, path, None)
     }
@@ -243,7 +246,7 @@ impl Store {
         *self.open.write().unwrap_or_else(PoisonError::into_inner) = open;
     }
 
-    /// Runs a read against the view of the last flush.
+    /// Runs `look` in the shared read transaction, which sees the last flush.
     fn try_read<T>(
         &self,
         look: impl FnOnce(&View) -> Result<T, StorageError>,
@@ -300,7 +303,8 @@ fn checksum(key: &[u8], value: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(key), value)
 }
 
-/// Writes a layer in one transaction. Changes to rows that were already scanned are also applied to the scan's digest.
+/// Writes changed rows in one transaction. If the integrity scan has already passed a changed row, the scan's digest in
+/// `count` is updated too.
 fn write(database: &Guarded<Database>, layer: &Layer, count: &mut Count) -> Result<(), StoreError> {
     guarded_call(database, || {
         let mut transaction = engine(database.begin_write())?;
@@ -317,8 +321,8 @@ fn write(database: &Guarded<Database>, layer: &Layer, count: &mut Count) -> Resu
                 if count.has(key) {
                     match old.as_ref().map(|old| verified(key, old.value())).transpose() {
                         Ok(old) => count.change(key, old, value),
-                        // The old value became corrupt after it was scanned, so the digest can't be updated. Restart
-                        // the scan.
+                        // The old value became corrupt after the integrity scan read it, so it can't be removed from
+                        // the scan's digest. Restart the scan.
                         Err(_) => *count = Count::default(),
                     }
                 }
@@ -328,7 +332,7 @@ fn write(database: &Guarded<Database>, layer: &Layer, count: &mut Count) -> Resu
     })
 }
 
-/// Calls `redb` under the panic guard, and marks the database as corrupt if the result shows that.
+/// Calls `redb`, and converts a panic into an error. Marks the database as corrupt if the error indicates corruption.
 fn guarded_call<T>(
     database: &Guarded<Database>,
     call: impl FnOnce() -> Result<T, StoreError>,

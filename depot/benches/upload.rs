@@ -53,7 +53,8 @@ const DOMAIN: DomainId = DomainId([3; 16]);
 const BODY_BYTES: usize = 1 << 20;
 /// Frames per pack.
 const BODIES: usize = 60;
-/// Packs per concurrent agent, and frames per pack. Shares are counted in packs, so there must be many.
+/// Packs per concurrent agent, and frames per pack. Each agent's share of the throughput is measured in whole packs, so
+/// each agent needs many packs.
 const CONCURRENT_PACKS: usize = 24;
 const CONCURRENT_BODIES: usize = 2;
 
@@ -86,7 +87,8 @@ fn main() {
         println!("quinn {quinn} MB/s, a connection of ours {ours} MB/s, agent to depot {shipped} MB/s");
         samples.push(serde_json::json!({ "quinn": quinn, "connection": ours, "strongroom": shipped }));
     }
-    // These spools are filled this late because their disk writes would slow down the measurements above.
+    // Fill the concurrent agents' spools only now, because the disk writes would have slowed down the measurements
+    // above.
     let crowd: Vec<_> = (0..agents)
         .map(|agent| {
             let source = SourceId([u8::try_from(agent).expect("no more than 256 agents"); 16]);
@@ -251,8 +253,9 @@ fn ship(tls: &Tls, spool: &Arc<Spool>, (host, lanes): (&Host, usize), folder: &P
     })
 }
 
-/// Uploads from many agents to one new depot at once. Returns the total megabytes per second, and the slowest agent's
-/// pack count as a fraction of the average at the moment when the first agent finished.
+/// Uploads from many agents to one new depot at once. Returns the total megabytes per second, and a measure of
+/// fairness: the slowest agent's count of stored packs divided by the average count, taken when the first agent
+/// finishes.
 fn ship_all(tls: &Tls, crowd: &[Arc<Spool>], folder: &Path) -> (u128, f64) {
     let kept: Vec<_> = crowd.iter().map(|_| AtomicU32::new(0)).collect();
     let at_first_end = OnceLock::new();

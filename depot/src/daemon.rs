@@ -100,7 +100,7 @@ pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), 
 /// token.
 pub async fn enrol(path: &Path, token: JoinToken, settings: Settings, machine: &Machine) -> Result<(), DaemonError> {
     check(&settings)?;
-    // Checked first, so that a wrong URL does not use up the join token.
+    // Check the object store before enrolling, so that a wrong URL does not use up the join token.
     if let Some(url) = settings.store.clone() {
         let clock = Arc::clone(&machine.clock);
         blocking(move || repositories::open_store(&url, clock)).await?;
@@ -125,7 +125,7 @@ pub async fn enrol(path: &Path, token: JoinToken, settings: Settings, machine: &
     Ok(home.write_settings(&settings)?)
 }
 
-/// Gives an enrolled depot a new certificate with a renewal token. Its settings and data stay as they are.
+/// Uses a renewal token to get a new certificate for an enrolled depot. The depot's settings and data stay as they are.
 pub async fn renew(
     path: &Path,
     token: JoinToken,
@@ -158,8 +158,9 @@ pub struct RegisteredDepot<'a> {
     pub roots: &'a str,
     /// The seed of the key that signs receipts.
     pub receipt_seed: &'a [u8; 32],
-    /// The room's repository directory, from which [`Layout::PerSource`] links each source's files. It is not modified.
-    /// [`Layout::Shared`] ignores it, and uses the store or directory of the settings in place.
+    /// The room's repository directory, which is not modified. With [`Layout::PerSource`], each source's files are
+    /// linked from there into the depot. [`Layout::Shared`] ignores this field, and directly uses the object store or
+    /// directory that the settings name.
     pub packs: &'a Path,
 }
 

@@ -39,7 +39,8 @@ impl RoomRepositories {
         Ok(Self { all, stores: Arc::new(SharedRepository::new(backend, format, Some(keyring_lock))) })
     }
 
-    /// One repository per source below a directory, for the domain of a keyring.
+    /// Opens the layout with one repository per source below `directory`. `domain` is the keyring of the sources' key
+    /// domain.
     pub fn per_source(directory: &Path, domain: Keyring) -> Result<Self, DepotError> {
         let root = Storage::Directory(directory.to_owned());
         let all = Depot::open(Arc::new(MergedRepositories::open(&root, domain)?))?;
@@ -66,7 +67,8 @@ impl RoomRepositories {
         store_keyring(&self.of(source)?, keyring)
     }
 
-    /// Stores the keyrings of several sources. The file of a shared repository is written once.
+    /// Stores the keyrings of several sources. If the sources share a repository, its keyring file is written only
+    /// once.
     pub fn add_keyrings(&self, keyrings: &[(SourceId, Keyring)]) -> Result<(), Refusal> {
         let Some((first, _)) = keyrings.first() else { return Ok(()) };
         match self.of(*first)?.view().and_then(|_| merge_all(keyrings)) {
@@ -75,9 +77,10 @@ impl RoomRepositories {
         }
     }
 
-    /// Applies a revision of the key domain, as a depot daemon would.
+    /// Applies a new revision of the key domain's keyring to the stored keyrings, as a depot daemon would.
     pub fn update_keys(&self, revision: &KeyRevision) -> Result<(), Refusal> {
-        // A shared repository has a keyring even without sources, and any source id resolves to that repository.
+        // Add a dummy source id, because a shared repository has a keyring to update even if it has no sources. Any
+        // source id resolves to the shared repository.
         let sources: Vec<SourceId> = revision.sources.keys().copied().chain([SourceId([0; 16])]).collect();
         crate::server::key_updates::rewrite_all(revision, self.stores.as_ref(), &sources)
     }

@@ -58,7 +58,7 @@ impl Swept {
 }
 
 impl Collector<'_> {
-    /// Lists the source's packs. They must be listed before the manifests are read.
+    /// Lists the source's packs. To find garbage, call this before reading the manifests.
     pub fn packs(&self) -> Result<Vec<StoredPack>, BackendError> {
         Ok(self.depot.backend().list_packs()?.items)
     }
@@ -84,7 +84,7 @@ impl Collector<'_> {
         Ok(self.depot.backend().list_manifests_of(self.source)?.iter().map(|it| it.sequence).collect())
     }
 
-    /// Counts the stored data. Each journal segment contains a pack, and counts as one.
+    /// Counts the source's stored data. Each journal segment contains a pack, so it is counted as a pack.
     pub fn inventory(&self) -> Result<Inventory, BackendError> {
         let (packs, stored) = (self.packs()?, self.sequences()?);
         let segments = self.depot.backend().list_segments(self.source, 0)?;
@@ -97,14 +97,15 @@ impl Collector<'_> {
         })
     }
 
-    /// Finds the garbage among packs, for a source whose newest snapshot is `newest`.
+    /// Finds which of `packs` no snapshot needs. `newest` is the sequence number of the source's newest snapshot.
     pub fn survey(&self, packs: &[StoredPack], collected: &Sequences, newest: u64) -> Result<Garbage, BackendError> {
         let mut unnamed: BTreeMap<PackId, StoredPack> = packs.iter().map(|it| (it.pack, *it)).collect();
         let stored = self.sequences()?;
         let expected = Sequences::range(1, newest.max(stored.last().unwrap_or_default()));
         let (mut garbage, mut is_complete) =
             (Garbage::default(), expected.without(collected).without(&stored).is_empty());
-        // Uncollected snapshots claim their packs first, in case one of them also lists a pack of a collected snapshot.
+        // Read the manifests of uncollected snapshots first, so that a pack is kept if both an uncollected and a
+        // collected snapshot list it.
         for read in self.heads(stored.without(collected).numbers().chain(stored.within(collected).numbers().rev())) {
             if unnamed.is_empty() {
                 break;
@@ -134,8 +135,9 @@ impl Collector<'_> {
         self.delete(packs.iter().map(|it| (StoredFile::Pack(it.pack), it.bytes)), may_go_on)
     }
 
-    /// Stores an order's erasures and tombstones. A snapshot is *unproven* if it counts as collected only because one
-    /// depot reported that. If this depot still holds such a snapshot, its deletion is first removed from the order.
+    /// Stores a deletion order's tombstones and its list of erased records. A snapshot is *unproven* if a recovered
+    /// cluster counts it as collected on the report of a single depot. If this depot still holds an unproven snapshot,
+    /// `order` is first changed to spare it.
     pub fn accept(&self, order: &mut ExtendedOrder) -> Result<(), BackendError> {
         self.depot.update_erasures(self.source, &order.erasures)?;
         if !order.unproven.is_empty() {
@@ -152,7 +154,8 @@ impl Collector<'_> {
         Ok(segments)
     }
 
-    /// Deletes each chain from its end, so that what remains of it is still a valid chain.
+    /// Deletes journal segments, starting from the end of each chain of segments, so that the remaining segments still
+    /// form a valid chain.
     fn delete_segments(
         &self,
         segments: &[StoredSegment],
@@ -174,8 +177,8 @@ impl Collector<'_> {
         Ok(swept)
     }
 
-    /// Deletes the expired segments. An Object Lock on a segment that a later snapshot has absorbed is not reported,
-    /// because that snapshot retains the transactions anyway.
+    /// Deletes the expired journal segments. If an Object Lock prevents the deletion of a segment that a later snapshot
+    /// has absorbed, the lock is not reported: that snapshot retains the segment's transactions anyway.
     pub fn sweep_journal(
         &self,
         order: &ExtendedOrder,
@@ -187,8 +190,8 @@ impl Collector<'_> {
         Ok(absorbed.and(self.delete_segments(&collected, may_go_on)?))
     }
 
-    /// Deletes packs and expired journal segments, and then the manifests that an order prunes. A manifest stays as long as
-    /// any of its packs does, because nothing else identifies them as garbage.
+    /// Deletes `packs` and the expired journal segments, and then the manifests that `order` says to delete. A manifest
+    /// is kept until all of its packs are gone, because only the manifest identifies those packs as garbage.
     pub fn sweep_and_prune(
         &self,
         packs: &[StoredPack],
@@ -216,7 +219,7 @@ impl Collector<'_> {
     pub fn remove_all(&self, role: Role, may_go_on: &mut dyn FnMut() -> bool) -> Result<Swept, BackendError> {
         let journal = self.delete_segments(&self.depot.backend().list_segments(self.source, 0)?, may_go_on)?;
         let mut swept = journal.and(self.remove_snapshots(role, may_go_on)?);
-        // The list of erased records must stay for as long as a snapshot does.
+        // The list of erased records must be kept for as long as any snapshot of the source remains.
         if role == Role::Erased
             && !swept.is_interrupted
             && swept.locked_until.is_none()
@@ -234,7 +237,7 @@ impl Collector<'_> {
             if swept == Swept::default() {
                 continue;
             }
-            // An erasure deletes every pack that it can, even if a manifest remains.
+            // When the source is being erased, delete every pack that can be deleted, even if a manifest remains.
             let packs = if role == Role::Erased { self.sweep(&self.packs()?, may_go_on)? } else { swept };
             return Ok(Swept { locked_until: swept.locked_until.max(packs.locked_until), ..packs });
         }
@@ -270,7 +273,8 @@ impl Collector<'_> {
         let backend = self.depot.backend();
         let Some(days_min) = order.lock_days_min.filter(|_| backend.locks_packs()) else { return Ok(()) };
         let mut by_days: BTreeMap<u32, Vec<StoredFile>> = BTreeMap::new();
-        // The lock duration that the chain's later snapshots require; `None` while none of them is retained.
+        // The lock duration that the later snapshots of the current chain require; `None` if none of those snapshots is
+        // retained. The loop visits snapshots from newest to oldest.
         let mut days = None;
         let mut retained = BTreeMap::new();
         for read in self.heads(self.sequences()?.without(&order.tombstones.collected).numbers().rev()) {
@@ -290,8 +294,8 @@ impl Collector<'_> {
         self.renew_segment_locks(order, &retained)
     }
 
-    /// Renews the locks of the segments that are this depot's only copy of an interval. `retained` has the days that each
-    /// retained snapshot must still be kept.
+    /// Renews the Object Locks of the journal segments that are this depot's only copy of their transactions.
+    /// `retained` maps each retained snapshot's sequence number to the number of days that it must still be kept.
     fn renew_segment_locks(&self, order: &ExtendedOrder, retained: &BTreeMap<u64, u32>) -> Result<(), BackendError> {
         let backend = self.depot.backend();
         let mut by_days: BTreeMap<u32, Vec<SegmentName>> = BTreeMap::new();
@@ -300,7 +304,8 @@ impl Collector<'_> {
             let Some(days) = retained.get(&base).filter(|_| !order.journal.contains(base)) else { continue };
             let is_absorbed = order.absorbing.contains(next);
             if !(is_absorbed && retained.contains_key(&next)) {
-                // A long lock would delay the deletion of segments whose absorbing snapshot has not arrived yet.
+                // Use the shortest lock if the snapshot that absorbs this segment has not arrived yet. A long lock
+                // would delay the segment's deletion once that snapshot arrives.
                 by_days.entry(if is_absorbed || next > order.newest { 0 } else { *days }).or_default().push(name);
             }
         }

@@ -21,21 +21,23 @@ pub struct Check {
     pub source: SourceId,
     /// The keys that sign the source's manifests.
     pub signers: Vec<VerifyingKey>,
-    /// Which snapshots `confirmed` covers. The keyring is checked only with [`Extent::All`], because every upload
-    /// includes it.
+    /// Which snapshots `confirmed` covers. The keyring is checked only with [`Extent::All`], because every upload sends
+    /// the keyring again.
     pub extent: Extent,
     /// The snapshots that must be stored.
     pub confirmed: Vec<Confirmed>,
-    /// The snapshots whose own files are read in full. For the rest, only names and sizes are compared.
+    /// The snapshots whose manifests and added packs are read in full. For the other snapshots, only file names and
+    /// sizes are compared.
     pub read: Sequences,
 }
 
 /// The result of a check.
 #[derive(Clone, Debug, Default)]
 pub struct Checked {
-    /// The snapshots with a corrupt or missing file of their own.
+    /// The snapshots whose manifest or added packs are corrupt or missing.
     pub snapshots: Sequences,
-    /// The files to replace. A snapshot without a manifest is not listed here, because replication copies all of it.
+    /// The files to replace. If a snapshot's manifest is missing, its files are not listed here, because replication
+    /// copies the whole snapshot.
     pub files: Damage,
 }
 
@@ -77,8 +79,9 @@ impl Check {
         Ok(Checked { snapshots: snapshots.into_iter().collect(), files })
     }
 
-    /// Before an increment is stored, looks for corruption in the manifests that it may be based on: the newest
-    /// manifest and its bases. Returns the sequence number of a corrupt one.
+    /// Looks for corruption in the manifests on which a new increment may be based: the newest manifest, and the
+    /// manifests that it builds on. Called before the increment is stored. Returns the sequence number of a corrupt
+    /// manifest, if any.
     fn corrupt_base(&self, depot: &Depot) -> Result<Option<u64>, DepotError> {
         let Some(newest) = self.confirmed.last().filter(|_| self.extent == Extent::NewestChain) else {
             return Ok(None);
@@ -107,7 +110,7 @@ impl Check {
     }
 }
 
-/// Whether the keyring or its spare can be used.
+/// Whether the keyring or its spare copy can be used.
 fn has_keyring(depot: &Depot) -> Result<bool, DepotError> {
     match StoredKeyring::read(depot) {
         Err(error @ DepotError::Backend(_)) => Err(error),

@@ -135,18 +135,19 @@ pub struct Assignment {
     pub welcome: SourceInfo,
     /// The sequence number of the source's newest snapshot; 0 if the coordinator knows none.
     pub newest: u64,
-    /// The newest epoch of the source's uploads.
+    /// The source's newest upload epoch. An upload with a higher epoch replaces one with a lower epoch.
     pub epoch: u64,
     /// The other depots that are assigned the source or hold some of its packs.
     pub holders: Vec<Holder>,
     /// Whether this depot was marked as lost, so that its earlier receipts do not count.
     pub is_uncounted: bool,
-    /// Sequence numbers of snapshots that need more copies, and for whose packs this depot has signed no receipt.
+    /// The sequence numbers of the snapshots that need more copies and lack a receipt from this depot for their packs.
     pub unsigned: Vec<u64>,
-    /// Sequence numbers of manifests that this depot has not confirmed; 0 requests all of them.
+    /// The sequence numbers of the manifests that this depot has not yet confirmed as stored. An entry of 0 asks the
+    /// depot to confirm all of its manifests.
     pub unconfirmed: Vec<u64>,
-    /// Whether the source is assigned only to other depots. This depot then only checks for snapshots that the cluster
-    /// lacks.
+    /// Whether the source is assigned only to other depots. This depot then only checks whether it stores snapshots
+    /// that are missing from the coordinator's catalog.
     pub is_elsewhere: bool,
     /// Sources with a higher number are replicated first.
     pub urgency: u32,
@@ -178,7 +179,8 @@ pub trait Group: Send + Sync {
     /// Lists the sources that are assigned to this depot.
     async fn charges(&self) -> Result<Vec<Assignment>, Refusal>;
 
-    /// Whether the manifest committed at `sequence` has this head. Fails if the coordinator has no snapshot there.
+    /// Whether the manifest committed at `sequence` has the head hash `head`. Fails if the coordinator has no snapshot
+    /// with that sequence number.
     async fn is_committed(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal>;
 
     /// Re-registers a manifest head that the cluster might have lost.
@@ -187,7 +189,8 @@ pub trait Group: Send + Sync {
     /// Registers this depot's signed receipt for packs.
     async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal>;
 
-    /// Registers a receipt that lists manifests instead of packs.
+    /// Confirms to the coordinator that this depot stores certain manifests. The confirmation is a receipt that lists
+    /// manifests instead of packs.
     async fn register_manifests(&self, receipt: SignedReceipt) -> Result<(), Refusal> {
         self.register(receipt).await
     }
@@ -198,22 +201,24 @@ pub trait Group: Send + Sync {
     /// Records an incident in the audit log, if the coordinator is reachable.
     async fn report(&self, incident: Incident);
 
-    /// Lists this depot's deletion orders. A coordinator without retention has no orders.
+    /// Lists this depot's deletion orders. A coordinator that does not support retention returns an empty list.
     async fn orders(&self) -> Result<Vec<SourceOrder>, Refusal> {
         Ok(Vec::new())
     }
 
-    /// The orders that the depot carries out; by default, those of [`Self::orders`].
+    /// Lists this depot's deletion orders with their extended fields, which is the form that the depot executes. The
+    /// default implementation converts the result of [`Self::orders`].
     async fn extended_orders(&self) -> Result<Vec<ExtendedSourceOrder>, Refusal> {
         Ok(self.orders().await?.into_iter().map(Into::into).collect())
     }
 
-    /// The residency policies of all sources. A coordinator without residency has none.
+    /// The residency policies of all sources. A coordinator that does not support residency returns an empty list.
     async fn policies(&self) -> Result<Vec<SourcePolicy>, Refusal> {
         Ok(Vec::new())
     }
 
-    /// The sources for which this depot has confirmed snapshots. A coordinator that records no damage lists none.
+    /// Lists the sources to check for damage: those with snapshots that this depot has confirmed as stored. A
+    /// coordinator that does not track damage returns an empty list.
     async fn checks(&self) -> Result<Vec<SourceCheck>, Refusal> {
         Ok(Vec::new())
     }
@@ -233,7 +238,7 @@ pub trait Group: Send + Sync {
         Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no policies"))
     }
 
-    /// Records the result of this depot's own check of a source's policy.
+    /// Records the result of this depot's own check of a source's residency policy.
     async fn report_policy(&self, _source: SourceId, _report: HostReport) -> Result<(), Refusal> {
         Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no policies"))
     }
@@ -243,17 +248,18 @@ pub trait Group: Send + Sync {
         Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no keys"))
     }
 
-    /// Re-registers erasures and withdrawals that the cluster has lost.
+    /// Re-registers record erasures, and withdrawals of erasures, that the cluster has lost.
     async fn restore_erasures(&self, _source: SourceId, _entries: &[ErasureEntry]) -> Result<(), Refusal> {
         Err(Refusal::new(Code::GroupRefused, "the coordinator stores no erasures"))
     }
 
-    /// Records how far an order was carried out.
+    /// Reports this depot's progress in executing a deletion order.
     async fn report_collection(&self, _source: SourceId, _report: Report) -> Result<(), Refusal> {
         Err(Refusal::new(Code::GroupRefused, "the coordinator has given no orders"))
     }
 
-    /// Stops counting this depot's copies of the snapshots from `first` to `last`, if the policy does not need them.
+    /// Asks the coordinator to stop counting this depot's copies of the snapshots from `first` to `last`. It does so
+    /// only if the backup policy does not need those copies.
     async fn release_copies(&self, _source: SourceId, _first: u64, _last: u64) -> Result<(), Refusal> {
         Err(Refusal::new(Code::GroupRefused, "the coordinator has given no orders"))
     }
@@ -262,14 +268,13 @@ pub trait Group: Send + Sync {
 /// The coordinator's information about a source, returned when it authorises a request.
 #[derive(Clone, Debug)]
 pub struct SourceInfo {
-    /// The key that verifies the source's heads.
+    /// The key that verifies the source's manifest heads.
     pub signer: VerifyingKey,
     /// The key domain that encrypts the source's data.
     pub domain: DomainId,
-    /// The run for which the upload was opened. It appears in the logs, as it does in the agent's and the
-    /// coordinator's.
+    /// The run for which the upload was opened. The depot logs this id, as the agent and the coordinator do.
     pub run: Option<RunId>,
-    /// The keys of the source's former agents, which signed earlier heads.
+    /// The keys of the source's former agents, which signed earlier manifest heads.
     pub former_signers: Vec<VerifyingKey>,
     /// The bytes that an upload may add before the source exceeds its quota; `None` if it has no quota.
     pub quota_left: Option<u64>,
@@ -280,7 +285,7 @@ pub struct SourceInfo {
 }
 
 impl SourceInfo {
-    /// All keys that have signed heads of the source.
+    /// All keys that have signed manifest heads of the source.
     fn signers(&self) -> Vec<VerifyingKey> {
         std::iter::once(&self.signer).chain(&self.former_signers).cloned().collect()
     }
@@ -294,7 +299,8 @@ pub trait Stores: Send + Sync {
     /// Returns the repository of a source, if it has one.
     fn find(&self, source: SourceId, domain: DomainId, profile: CipherSuite) -> Result<Option<Depot>, DepotError>;
 
-    /// Deletes the hidden object versions of an erased source for which [`Self::find`] finds no repository.
+    /// Deletes an erased source's object versions that delete markers hide in an object store. Used when [`Self::find`]
+    /// finds no repository for the source.
     fn erase_hidden(&self, _source: SourceId, _domain: DomainId) -> Result<Deletion, BackendError> {
         Ok(Deletion::Done)
     }
@@ -357,8 +363,8 @@ pub struct ServerContext {
 }
 
 impl ServerContext {
-    /// Reports a refused request as an incident, unless the error is transient. A lack of space is reported, because
-    /// the peer may have caused it.
+    /// Reports a refused request as an incident, unless the error is transient. A lack of space is reported even though
+    /// it is transient, because the peer may have caused it.
     async fn report(&self, kind: IncidentKind, peer: &PeerIdentity, source: Option<SourceId>, code: Code) {
         if let Some(suspect) = suspect_of(&peer.id).filter(|_| !is_transient(code) || code == Code::NoSpace) {
             self.group.report(Incident { kind, suspect, source, code }).await;
@@ -402,7 +408,8 @@ pub struct Server {
     uploads: Mutex<Uploads>,
     lanes: AtomicU64,
     readers: Arc<Semaphore>,
-    /// Limits the number of refused uploads that keep their threads while they report the incident.
+    /// Limits how many refused uploads may report their incident to the coordinator at once, because each keeps its
+    /// thread until the report is done.
     reports: Arc<Semaphore>,
     /// Notified when an upload finds that earlier snapshots are missing from this depot.
     gaps: Arc<Notify>,
@@ -414,7 +421,7 @@ pub struct Server {
     counters: Arc<Counters>,
 }
 
-/// The current writer of each source.
+/// The upload or background task that is currently writing each source's files. A source has at most one writer.
 type Uploads = BTreeMap<SourceId, ActiveUpload>;
 
 /// An upload in progress.
@@ -446,7 +453,7 @@ impl Server {
         }
     }
 
-    /// Makes the server keep policies in `policies` instead of in memory.
+    /// Makes the server keep residency policies in `policies` instead of in memory.
     #[must_use]
     pub fn with_policies(self, policies: PolicyStore) -> Self {
         Self { policies, ..self }
@@ -470,8 +477,8 @@ impl Server {
         LaneId(self.lanes.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Returns the event sender of the upload for `opening`: the running upload, or a new one that replaces the
-    /// previous.
+    /// Returns the event sender of the upload that `opening` identifies. If that upload is not running yet, it is
+    /// started and replaces the source's previous upload.
     fn upload(
         &self,
         agent: PeerIdentity,
@@ -479,7 +486,7 @@ impl Server {
         welcome: SourceInfo,
     ) -> Result<mpsc::Sender<UploadMessage>, Refusal> {
         let depot = self.site.stores.of(opening.source, welcome.domain, welcome.signer.profile())?;
-        // Read before the lock is taken: an object store may take long to answer.
+        // Look for the base manifest before locking `uploads`, because an object store may take long to answer.
         let has_base = has_manifest(&depot, opening.source, opening.base)?;
         let mut uploads = self.uploads();
         match uploads.get(&opening.source) {
@@ -512,7 +519,8 @@ impl Server {
             let upload = Upload::begin((Arc::clone(&site), depot, counters), opening, welcome, (self_sender, within));
             let refused = upload.run(inbox, cancelled).await;
             drop(done);
-            // Replication had to wait for the upload.
+            // If the base snapshot was missing, wake replication again: it could not write the source's files during
+            // the upload.
             gaps.inspect(|gaps| gaps.notify_one());
             if let Some(code) = refused
                 && let Ok(_place) = reports.try_acquire()
@@ -555,7 +563,7 @@ impl Server {
             if is_own { uploads.remove(&source) } else { None }
         };
         if let Some(own) = own {
-            // The writer slot is free once the thread has closed all files.
+            // Another writer may start on this source only after the thread has closed all files.
             drop(own.finished.await);
         }
         result
@@ -595,7 +603,7 @@ fn register_writer(uploads: &mut Uploads, opening: Opening) -> (mpsc::Sender<Upl
     (events, WriterSlot { inbox, self_sender, cancelled, done })
 }
 
-/// Releases the writer slot if the writer's thread failed to start.
+/// Unregisters `opening` as its source's writer, and returns an error, if the writer's thread failed to start.
 fn require_thread(uploads: &mut Uploads, opening: &Opening, begun: io::Result<()>) -> Result<(), Refusal> {
     begun.map_err(|error| {
         uploads.remove(&opening.source);

@@ -29,7 +29,7 @@ impl Engine {
         [Self::Postgres, Self::Sqlite, Self::Files].into_iter().find(|engine| engine.word() == word)
     }
 
-    /// Its name.
+    /// The engine's name.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Postgres => "postgresql",
@@ -38,7 +38,7 @@ impl Engine {
         }
     }
 
-    /// Whether its URLs are local paths.
+    /// Whether the engine's URLs are local paths.
     pub const fn has_paths(self) -> bool {
         matches!(self, Self::Sqlite | Self::Files)
     }

@@ -35,8 +35,9 @@ use crate::uploader::{UploadStatus, Uploader};
 /// The file with the cached backup policies.
 const POLICY_CACHE_FILE: &str = "promises.json";
 const POLICY_CACHE_BYTES_MAX: u64 = 64 << 20;
-/// Each save rewrites the policies of all sources, so saves are batched: for every this many sources, one start or end
-/// of a run can stay unsaved. After a crash, an offline agent then takes a few backups early.
+/// Controls how saves of the policy cache are batched, because each save rewrites the policies of all sources. The
+/// number of run starts and ends that may stay unsaved is the number of sources divided by this value. If a crash loses
+/// them, an offline agent takes a few backups early.
 const SOURCES_PER_UNSAVED_CHANGE: usize = 32;
 
 /// The shared state of a running agent.
@@ -57,12 +58,13 @@ pub(super) struct AgentState {
     policy_refresh_lock: tokio::sync::Mutex<()>,
     policies: Arc<PolicyStore>,
     uploaders: Mutex<BTreeMap<SourceId, UploaderTask>>,
-    /// The lock of each source.
+    /// For each source, the lock that is held while a snapshot is taken.
     source_locks: Mutex<BTreeMap<SourceId, SourceLock>>,
     policy_cache: Mutex<CachedPolicies>,
     unsaved_changes: AtomicUsize,
     is_stopping: AtomicBool,
-    /// When this process started, and the base from which it counts elapsed time.
+    /// When this process started (`began`), and the value of the agent's elapsed-time counter at that moment
+    /// (`time_base`).
     began: MonotonicTime,
     time_base: TimeBase,
 }
@@ -112,7 +114,7 @@ impl AgentState {
         }
     }
 
-    /// The current time, by this agent's own count.
+    /// The current wall-clock time, and the agent's own count of elapsed time, which stands in for cluster time.
     pub(super) fn now(&self) -> Now {
         let clock = &self.context.machine.clock;
         self.time_base.now(clock.monotonic().since(self.began), clock.wall())
@@ -138,8 +140,8 @@ impl AgentState {
         }
     }
 
-    /// Like [`Self::update_policy_cache`], for the start or end of a run, at a cost that does not grow with the number
-    /// of sources.
+    /// Updates the policy cache for the start or end of a run. Unlike [`Self::update_policy_cache`], it batches saves,
+    /// so that the average cost does not grow with the number of sources.
     pub(super) fn record_run(&self, note: impl FnOnce(&mut CachedPolicies, Now)) {
         let allowed = self.policy_cache().source_count() / SOURCES_PER_UNSAVED_CHANGE;
         if self.unsaved_changes.fetch_add(1, Ordering::Relaxed) < allowed {
@@ -204,7 +206,7 @@ impl AgentState {
         Arc::clone(self.source_locks.lock().unwrap_or_else(PoisonError::into_inner).entry(source).or_default())
     }
 
-    /// Notified when the leader has tasks for this agent.
+    /// Notified when the leader has tasks for this agent, such as switching a source to a new key epoch.
     pub(super) const fn sync_request(&self) -> &Notify {
         &self.sync_request
     }
@@ -267,7 +269,7 @@ impl AgentState {
         Ok(self.spool.of(source)?)
     }
 
-    /// The status of a source's uploader, which is started if necessary.
+    /// Starts a source's uploader if necessary, and returns a receiver for the uploader's status.
     pub(super) fn ensure_uploader(&self, spool: &SourceSpool) -> Result<watch::Receiver<UploadStatus>, DaemonError> {
         let source = spool.source();
         let mut uploaders = self.uploaders.lock().unwrap_or_else(PoisonError::into_inner);
@@ -284,7 +286,7 @@ impl AgentState {
         Ok(standing)
     }
 
-    /// Fetches a source's residency policy, and checks it as before an upload.
+    /// Fetches a source's residency policy, and runs the same policy check that precedes an upload.
     pub(super) async fn refresh_policy(&self, source: SourceId) -> Result<(), Failed> {
         let mut group = self.client_for(source);
         let mut route = group.route(0).await.map_err(|error| Failed::of(error.code(), &error))?;
@@ -322,7 +324,8 @@ impl AgentState {
         let source_locks: Vec<SourceLock> =
             self.source_locks.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect();
         for source_lock in source_locks {
-            // A backup holds the lock until it has stopped using the agent's directory.
+            // Wait for the source's backup to stop. A backup holds this lock for as long as it uses the agent's
+            // directory.
             drop(source_lock.lock_owned().await);
         }
         self.followers.stop(&self.context).await;

@@ -22,7 +22,7 @@ pub enum DaemonError {
     /// The spool can't be used.
     #[error(transparent)]
     Spool(#[from] SpoolError),
-    /// The stored order state can't be used.
+    /// The file of accepted run orders can't be read or written.
     #[error(transparent)]
     Orders(#[from] OrdersError),
     /// Another process runs this agent.

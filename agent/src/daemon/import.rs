@@ -1,4 +1,5 @@
-//! Presents a sandbox into which a dump was loaded as if it were the original database at the time of the dump.
+//! Imports a dump from the sandbox database into which it was loaded. The sandbox is presented as if it were the
+//! original database at the time of the dump.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +33,8 @@ impl Clock for DumpClock {
     }
 }
 
-/// The sandbox without its clock, log position and change tracking, which say nothing about the dump.
+/// A source that reads a dump from a sandbox database. It hides the sandbox's clock, log position and change tracking,
+/// which say nothing about the dump.
 pub(super) struct DumpSource {
     pub(super) sandbox: Box<dyn Source>,
     pub(super) dump: StagedDump,

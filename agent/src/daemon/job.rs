@@ -94,7 +94,7 @@ impl From<JobError> for Failed {
 /// The state that all jobs of an agent share.
 #[derive(Clone)]
 pub struct JobContext {
-    /// The agent's state.
+    /// The directory with the agent's local state.
     pub folder: AgentFolder,
     /// The clocks and the source of randomness.
     pub machine: Machine,
@@ -117,19 +117,20 @@ pub struct JobOptions<'a> {
     pub source: &'a RegisteredSource,
     /// The destination of the packs and the manifest.
     pub repository: &'a dyn Repository,
-    /// The backup policy. A comparison stores nothing, and needs none.
+    /// The backup policy. A drift comparison stores nothing, so it needs no policy.
     pub policy: Option<&'a BackupPolicy>,
-    /// A profile instead of the source's own.
+    /// Overrides the profile that is configured for the source.
     pub profile: Option<&'a str>,
     /// Tags in addition to those of the policy.
     pub tags: &'a [String],
-    /// Parallel connections, instead of the number in the settings.
+    /// Overrides the number of parallel connections in the agent's settings.
     pub readers: Option<usize>,
     /// Whether to start a new chain with a full snapshot.
     pub is_full: bool,
     /// The progress counters to update.
     pub progress: &'a Progress,
-    /// The barrier shared with the other members, if the source is captured with its recovery set.
+    /// If the source is captured as part of a recovery set, the barrier that synchronises it with the set's other
+    /// sources.
     pub set: Option<&'a dyn SetBarrier>,
 }
 
@@ -140,7 +141,7 @@ impl JobContext {
         Self { folder, machine, settings, connectors, tools: BTreeMap::new(), own_dir, corrected: None }
     }
 
-    /// Takes a snapshot between the source's hooks. It blocks, possibly for hours.
+    /// Takes a snapshot, and runs the source's hooks before and after. It blocks, possibly for hours.
     ///
     /// Freeze markers are written to `markers`. `on_findings` is called before the first row is read.
     /// `known` is the coordinator's record of the source's findings and restores. `control` synchronises the snapshot
@@ -165,7 +166,8 @@ impl JobContext {
         let hooks = self.settings.hooks_of(name);
         let around = SnapshotHooks::new(hooks.clone(), facts.id, name.clone(), Arc::clone(markers));
         let began = around.begin();
-        // A member that has already failed joins too, so that the others need not wait for it.
+        // Join the recovery set's barrier even if this backup has already failed, so that the set's other sources need
+        // not wait for it.
         let member = options.set.map(|barrier| Participation::join(barrier, &hooks));
         let taken = began.map_err(JobError::from).and_then(|()| {
             let opened = self.open_source(options.source, options.profile)?;
@@ -222,7 +224,8 @@ impl JobContext {
         (detection, warning)
     }
 
-    /// Compares a source with its newest snapshot. Returns `None` if the checkpoint does not describe that snapshot.
+    /// Compares a source with its newest snapshot. Returns `None` if the source checkpoint does not describe that
+    /// snapshot.
     pub fn compare(
         &self,
         options: &JobOptions<'_>,
@@ -233,7 +236,8 @@ impl JobContext {
 
     /// Like [`Self::compare`], and also returns the definitions that differ.
     pub fn drift(&self, options: &JobOptions<'_>, newest: &ManifestHead) -> Result<Option<SourceDrift>, JobError> {
-        // A comparison leaves out what the snapshot left out, and needs a profile only for masking.
+        // A comparison omits the same data as the snapshot did, so the source's profile is needed only if it masks
+        // data.
         let opened =
             self.open_source(options.source, Some("none").filter(|_| !is_masking(&options.source.facts.profile)))?;
         self.with_backup_job(options, &opened, |job| source_drift(job, newest))
@@ -294,7 +298,8 @@ impl JobContext {
         self.transaction_log(source).attempt(what)?.remove(source.facts.id).attempt(what)
     }
 
-    /// Drops a source's replication slots. If the source is still followed, keeps the slot at its current URL.
+    /// Drops a source's replication slots. If the transaction log is still followed, keeps the slot at the source's
+    /// current URL.
     pub(super) fn release_unused_slots(&self, id: SourceId, is_followed: bool) -> Result<(), Failure> {
         match self.folder.source(id) {
             Ok(Some(source)) if is_followed => self.folder.release_former_slots(&source, &|it| self.drop_slot(it)),

@@ -10,8 +10,8 @@ use std::process::Command;
 
 use super::DaemonError;
 
-/// One arena for all threads; large blocks and free space at the top of the heap are returned to the system. These
-/// variables are not meant for the operator's programs that the agent starts.
+/// Environment variables that make glibc's allocator use one arena for all threads, and return large blocks and free
+/// space at the top of the heap to the system. The operator's programs that the agent starts should not inherit them.
 pub(crate) const LIMITS: [(&str, &str); 3] =
     [("MALLOC_ARENA_MAX", "1"), ("MALLOC_TRIM_THRESHOLD_", "1048576"), ("MALLOC_MMAP_THRESHOLD_", "262144")];
 

@@ -25,7 +25,8 @@ pub(super) async fn run_offline_scheduler(agent: Arc<AgentState>, mut presence: 
         if *presence.borrow_and_update() {
             agent.fetch_policies().await;
             tokio::select! {
-                // The order follower holds the sender, and lives as long as this task.
+                // `changed` can't fail: the `Follower` that receives run orders holds the sender, and lives as long as
+                // this task.
                 _ = presence.changed() => {}
                 () = pause(POLICY_REFRESH_INTERVAL) => {}
             }

@@ -43,7 +43,8 @@ pub(super) async fn run(agent: Arc<AgentState>, job: Arc<Job>) {
         let refreshed = agent.refresh_policy(job.source).await;
         return job.finish(&agent, refreshed.and_then(|()| Report::new(&(), &(), 0)));
     }
-    // All jobs except these two kinds take the source's lock, because they use its cache directory as a backup does.
+    // All jobs except `Inspect` and `Continuous` use the source's cache directory as a backup does, so they take the
+    // source's lock.
     let _source_lock = if matches!(kind, JobKind::Inspect | JobKind::Continuous) {
         None
     } else {
@@ -121,7 +122,8 @@ fn compare(agent: &AgentState, job: &Job) -> Result<Report, Failed> {
     let checkpoint = store.and_then(|store| store.load()).map_err(|error| Failed::of(error.code(), &error))?;
     let recent = Recent::new(Arc::clone(folder.disk()), &AgentFolder::cache_of(job.source), host, job.source);
     let mut recent = recent.all().map_err(JobError::from)?;
-    // After a readoption, the cache can hold snapshots of the discarded chain.
+    // Compare the snapshot id as well as the sequence number. After a source is adopted again, the cache can still hold
+    // snapshots of its discarded chain.
     let newest = checkpoint.and_then(|checkpoint| {
         let manifest = recent.remove(&checkpoint.sequence)?.ok()?.manifest;
         let head = UnverifiedManifest::parse(&manifest).ok()?.claimed_head().clone();

@@ -25,7 +25,7 @@ use crate::orders::JobHandler;
 use crate::report::{Failed, encrypt};
 use crate::spool::waiting_snapshots;
 
-/// How long a request waits for the result.
+/// How long a poll request waits for the job's result.
 const POLL_TIME: Duration = Duration::from_millis(500);
 /// How long a job is kept after the last request for it.
 const EXPIRY: Duration = Duration::from_mins(2);
@@ -36,7 +36,7 @@ const READERS_MAX: usize = 64;
 /// The maximum size of a result; gRPC limits a message to 4 MiB.
 const RESULT_BYTES_MAX: usize = 3 << 20;
 
-/// One job.
+/// A job that an operator has requested from this agent.
 pub(super) struct Job {
     pub(super) request: JobRequest,
     pub(super) source: SourceId,
@@ -62,7 +62,7 @@ impl Report {
 }
 
 impl Job {
-    /// The profile that the request names instead of the source's own.
+    /// The profile with which the request overrides the source's configured profile, if any.
     pub(super) fn profile(&self) -> Option<&str> {
         Some(self.request.profile.as_str()).filter(|profile| !profile.is_empty())
     }
@@ -145,7 +145,7 @@ impl Jobs {
         (job.source == source && job.request.kind() == JobKind::Backup).then(|| Arc::clone(job))
     }
 
-    /// The job of a request, and whether it is new.
+    /// Finds or creates the job for a request. Also returns whether the job was created.
     fn find_or_add(&self, agent: &AgentState, request: JobRequest) -> Result<(Arc<Job>, bool), Code> {
         let now = agent.machine().clock.monotonic();
         let mut jobs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -162,7 +162,8 @@ impl Jobs {
         if jobs.values().filter(|(job, _)| job.result.borrow().is_none()).count() >= JOBS_MAX {
             return Err(Code::Busy);
         }
-        // The coordinator must not make the agent read a file of its choice.
+        // Refuse a profile that is given as a path: the coordinator must not be able to make the agent read an
+        // arbitrary file.
         if is_profile_path(&request.profile) {
             return Err(Code::Usage);
         }
@@ -174,7 +175,7 @@ impl Jobs {
     }
 }
 
-/// Answers the requests that the leader relays.
+/// Answers the operators' job requests that the leader relays.
 pub(super) struct Requests(pub(super) Arc<AgentState>);
 
 #[async_trait]
@@ -196,7 +197,7 @@ impl JobHandler for Requests {
             tokio::spawn(queries::run(Arc::clone(agent), Arc::clone(&job)));
         }
         job.progress.stop.fetch_or(step == JobStep::Cancel, Ordering::Relaxed);
-        // The run of a new backup job has not been requested yet.
+        // Don't wait for the result of a new backup job, because its run has not been requested yet.
         if !(is_new && is_backup) {
             drop(tokio::time::timeout(POLL_TIME, job.result.subscribe().wait_for(Option::is_some)).await);
         }

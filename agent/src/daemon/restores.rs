@@ -10,8 +10,8 @@ use super::job::JobContext;
 use crate::registered::RegisteredSource;
 
 impl JobContext {
-    /// Keeps in `known` only the restores whose target is this source's database, or is not recorded. Opens no
-    /// connection.
+    /// Removes from `known` the restores that wrote to a database other than this source's. Restores with no recorded
+    /// target are kept. Opens no connection.
     pub fn with_own_restores(&self, source: &RegisteredSource, mut known: ComparisonContext) -> ComparisonContext {
         let own = || {
             let (url, options) = (&source.secrets.url, self.settings.connect_options(Arc::clone(&self.machine.clock)));

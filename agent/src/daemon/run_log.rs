@@ -19,7 +19,7 @@ pub(super) struct RunLog<'a> {
 }
 
 impl<'a> RunLog<'a> {
-    /// Logs the start. A run that no coordinator ordered has no id.
+    /// Logs the start of a run. `run` is `None` if the agent started the run without an order from the coordinator.
     pub(super) fn start(agent: &'a AgentState, source: SourceId, run: Option<RunId>) -> Self {
         let name = agent.context().registered(source).map_or_else(|_| source.to_string(), |it| it.name);
         tracing::info!(name, with_coordinator = run.is_some(), "run started");

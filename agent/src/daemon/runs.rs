@@ -2,9 +2,9 @@
 //!
 //! An offline run, which the agent starts while there is no leader, does not wait.
 //!
-//! A run succeeds once its snapshot is committed, and keeps waiting as long as depots accept its packs. If none does
-//! for a while, the run fails, so that it stops counting against the host's concurrency limit; the upload continues
-//! without the run.
+//! A run succeeds once its snapshot is committed, and keeps waiting as long as depots accept its packs. If no depot
+//! accepts any for a while, the run fails, so that it stops counting against the host's concurrency limit; the upload
+//! continues without the run.
 
 use super::requests::{Job, Report};
 use crate::report::Failed;
@@ -41,12 +41,13 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// [`SLOW_LINK_FACTOR`] times as long, because one pack may take long on a slow link.
 const COMMIT_TIMEOUT: Duration = Duration::from_mins(3);
 const SLOW_LINK_FACTOR: u32 = 10;
-/// How long a run waits after a refusal by the source's policy, in case another depot accepts the snapshot.
+/// How long a run waits after the source's policy has caused an upload to be refused, in case another depot accepts the
+/// snapshot.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(15);
 const QUOTA_ADVICE: &str = "Raise the quota with `strongroom schedule set SOURCE --quota SIZE`, or forget snapshots. \
                             The snapshot waits in the agent's spool.";
 
-/// Performs ordered runs.
+/// Performs the runs that the coordinator orders.
 pub(super) struct Runs(Arc<AgentState>);
 
 impl Runs {
@@ -83,7 +84,7 @@ impl Runner for Runs {
 struct OrderedRun<'a> {
     order: RunOrder,
     handle: &'a RunHandle,
-    /// The job of an operator who is tracking the run.
+    /// The backup job through which an operator tracks this run, if any.
     job: Option<&'a Arc<Job>>,
 }
 
@@ -96,7 +97,7 @@ async fn run(agent: &Arc<AgentState>, ordered: OrderedRun<'_>) -> Result<BackupO
     let OrderedRun { order, handle, .. } = ordered;
     let mut may_repeat = true;
     loop {
-        // An offline run of the same source finishes first.
+        // If the agent started a run of this source while offline, wait for that run to finish.
         let source_lock = agent.source_lock(order.source).await;
         let (contract, _) =
             tokio::join!(contract(agent, order.source), Box::pin(super::tasks::sync(agent, Some(order.source))));
@@ -113,7 +114,8 @@ async fn run(agent: &Arc<AgentState>, ordered: OrderedRun<'_>) -> Result<BackupO
         let is_stored = tokio::select! {
             biased;
             is_stored = is_committed(&mut standing, outcome.sequence, handle) => is_stored,
-            // The depots with the snapshot's base went down before they had stored the snapshot.
+            // The depots that hold the base snapshot went down before they stored this increment. Repeat the backup as
+            // a full snapshot.
             true = async { base.wait_for(|it| it.needs_full_snapshot).await.is_ok() }, if may_need_full => {
                 may_repeat = false;
                 continue;
@@ -136,7 +138,8 @@ async fn run(agent: &Arc<AgentState>, ordered: OrderedRun<'_>) -> Result<BackupO
     }
 }
 
-/// Makes the next snapshot a full one if its depots can't get the earlier ones.
+/// Makes the next snapshot a full snapshot if the source's depots can't obtain the earlier snapshots that an increment
+/// would depend on.
 async fn check_base(agent: &AgentState, source: SourceId) -> Result<(), Failed> {
     let spool = agent.spool_of(source).map_err(|error| failed(&error))?;
     if let Ok(route) = agent.client_for(source).route(spool.delivered()).await
@@ -148,8 +151,8 @@ async fn check_base(agent: &AgentState, source: SourceId) -> Result<(), Failed> 
     Ok(())
 }
 
-/// Makes the next snapshot a full one if a stored snapshot has no intact copy, and returns whether it did. This can't
-/// be known earlier, because depots check a chain when they store its increment.
+/// If the stored snapshot `sequence` has no intact copy, makes the next snapshot a full snapshot and returns `true`.
+/// The damage can't be known before the upload, because depots check a chain when they store a new increment of it.
 async fn restart_damaged_chain(agent: &AgentState, source: SourceId, sequence: u64) -> Result<bool, Failed> {
     let is_damaged = agent.client_for(source).route(sequence).await.is_ok_and(|route| route.base == BaseState::Lost);
     if is_damaged {
@@ -158,7 +161,8 @@ async fn restart_damaged_chain(agent: &AgentState, source: SourceId, sequence: u
     Ok(is_damaged)
 }
 
-/// Takes a snapshot under the last known backup policy, without an order. It is uploaded once the cluster is reachable.
+/// Takes a snapshot under the last known backup policy, without an order from the coordinator. The snapshot is uploaded
+/// once the cluster is reachable.
 pub(super) async fn run_offline(agent: &Arc<AgentState>, start: &StartRun) {
     let (source, _source_lock) = (start.source, agent.source_lock(start.source).await);
     let Some(contract) = agent.policy_cache().contract(source).cloned() else { return };
@@ -232,7 +236,8 @@ struct RunInputs {
     known: ComparisonContext,
 }
 
-/// Fetches the comparison context. It is optional: the next backup catches up on accepted snapshots and restores.
+/// Fetches the coordinator's record of the source's suspect snapshots and restores. A failure is tolerated, because the
+/// next backup will learn which snapshots were accepted and which restores took place.
 async fn comparison_context(agent: &AgentState, source: SourceId) -> Option<ComparisonContext> {
     let context = agent.client_for(source).comparison_context().await;
     context.inspect_err(|error| tracing::warn!(%error, "failed to read the source's suspect snapshots")).ok()
@@ -258,7 +263,7 @@ async fn capture(
     loop {
         tokio::select! {
             taken = &mut taking => {
-                // The runtime reports a panic, which ends only this run.
+                // If the backup thread panicked, the runtime has already reported the panic. Only this run fails.
                 return taken.unwrap_or_else(|_| Err(JobError::Died));
             }
             () = pause(PROGRESS_INTERVAL) => {
@@ -272,7 +277,8 @@ async fn capture(
     }
 }
 
-/// The barrier of a run that captures a recovery set, either on schedule or for `backup --set`.
+/// The barrier that synchronises this run with the other sources of its recovery set. It exists only if the run
+/// captures the set, either on schedule or for `backup --set`.
 fn set_barrier(
     agent: &AgentState,
     policy: &BackupPolicy,
@@ -284,7 +290,7 @@ fn set_barrier(
     Some(ClusterBarrier { members, runtime, set: set.name.as_str().to_owned(), source: order.source, run: order.run })
 }
 
-/// Takes a snapshot into the spool, and counts the outcome.
+/// Takes a snapshot into the spool, and records the outcome in the backup counters.
 fn take(
     agent: &AgentState,
     spool: &SourceSpool,

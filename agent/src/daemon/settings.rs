@@ -19,8 +19,8 @@ use crate::hooks::{AfterRestoreHook, HookTable, Hooks};
 use crate::spool::SpoolLimits;
 
 const VERSION: u32 = 1;
-/// How long a backup waits for space while nothing leaves the spool. It is short because an open consistent view
-/// burdens the database.
+/// How long a backup waits for space in a full spool that is not draining. The timeout is short because the backup's
+/// open consistent view burdens the database.
 const SPOOL_FULL_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The agent's configuration: coordinator addresses, resource limits and hooks.
@@ -62,17 +62,19 @@ pub struct Settings {
     after_restore: BTreeMap<String, Vec<String>>,
 }
 
-/// Enough for several days of increments, and for the first snapshot of most databases.
+/// The default spool size is enough for several days of increments, and for the first snapshot of most databases.
 const fn spool_bytes_max() -> u64 {
     16 << 30
 }
 
-/// Space that a database on the same volume may need at short notice.
+/// By default, the spool leaves this much space free, because a database on the same volume may need it at short
+/// notice.
 const fn spool_free_bytes_min() -> u64 {
     2 << 30
 }
 
-/// Longer than a leader election or a restart takes.
+/// The default wait before the agent schedules snapshots itself. It is longer than a leader election or a restart
+/// takes.
 const fn alone_after_s() -> u32 {
     600
 }
@@ -129,7 +131,7 @@ impl Settings {
         Some(AfterRestoreHook::new(self.after_restore.get(table)?.clone(), hooks))
     }
 
-    /// Replaces all hooks of some sources.
+    /// Replaces all hooks of each source that is named in `tables`.
     pub fn set_hooks(&mut self, tables: BTreeMap<String, HookTable>) {
         for (source, table) in tables {
             let (hooks, after_restore) = table.split();

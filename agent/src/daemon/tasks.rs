@@ -17,16 +17,17 @@ use super::agent_state::AgentState;
 use crate::folder::FolderError;
 use crate::group::sync_sources;
 
-/// The interval between syncs. The leader also requests one whenever an operator views the pending tasks.
+/// How often the agent asks the coordinator for pending tasks (key switches and erasures). The leader also triggers
+/// such a sync whenever an operator views the pending tasks.
 const SYNC_INTERVAL: Duration = Duration::from_mins(10);
-/// The interval while a task is incomplete.
+/// The interval between syncs with the coordinator while a key switch or an erasure is incomplete.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
-/// The shortest interval.
+/// The minimum interval between two requests to the coordinator for pending tasks.
 const INTERVAL_MIN: Duration = Duration::from_millis(500);
 
 type TaskError = Box<dyn Error + Send + Sync>;
 
-/// Carries out tasks while there is a leader.
+/// Fetches and performs the agent's pending key switches and erasures whenever a leader is connected.
 pub(super) async fn keep_in_sync(agent: Arc<AgentState>, mut presence: watch::Receiver<bool>) {
     loop {
         let has_leader = *presence.borrow_and_update();
@@ -40,7 +41,8 @@ pub(super) async fn keep_in_sync(agent: Arc<AgentState>, mut presence: watch::Re
     }
 }
 
-/// Performs all tasks, or only the key switch of the source whose lock the caller holds. Returns whether none is left.
+/// Performs the pending key switches and erasures, and returns whether all are complete. If `only` is set, performs
+/// only that source's key switch; the caller must hold that source's lock.
 pub(super) async fn sync(agent: &Arc<AgentState>, only: Option<SourceId>) -> bool {
     let synced = try_sync(agent, only).await;
     synced
@@ -77,7 +79,8 @@ async fn try_sync(agent: &Arc<AgentState>, only: Option<SourceId>) -> Result<boo
 fn local_sources(agent: &AgentState, only: Option<SourceId>) -> Result<LocalSources, FolderError> {
     let sources = only.map_or_else(|| agent.folder().sources_with_files(), |source| Ok([source].into()))?;
     let epochs = sources.iter().map(|source| (*source, agent.folder().epoch_of(*source))).collect();
-    // Check for running backups after reading the epochs: a backup that starts later uses those epochs or newer ones.
+    // Check for running backups after reading the key epochs: a backup that starts later uses those epochs or newer
+    // ones.
     let busy =
         sources.into_iter().filter(|source| only.is_none() && agent.try_source_lock(*source).is_none()).collect();
     Ok(LocalSources { epochs, busy, erased: BTreeSet::new(), takes_erasures: only.is_none() })
@@ -97,7 +100,7 @@ fn switch(agent: &AgentState, tasks: &AgentTasks) {
     }
 }
 
-/// Returns `false` while a backup or a follower still uses the source's files.
+/// Deletes the local files of an erased source. Returns `false` while a backup or a log follower still uses them.
 async fn erase(agent: &Arc<AgentState>, source: SourceId) -> Result<bool, TaskError> {
     super::continuous::refresh(agent, source).await;
     let Some(_source_lock) = agent.try_source_lock(source) else { return Ok(false) };

@@ -1,8 +1,8 @@
 //! Freezes an application while a consistent view of its database is opened.
 //!
 //! The application is always thawed: when the view is open, when opening it fails or times out, and by the next process
-//! if this one dies. A failed thaw is retried until it succeeds. The marker file contains the thaw command, so changed
-//! settings don't affect it.
+//! if this one dies. A failed thaw is retried until it succeeds. A marker file records each freeze with its thaw
+//! command, so later changes to the settings don't affect the thaw.
 
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,7 +21,7 @@ use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 
 use super::{HookError, SnapshotHooks, program};
 
-/// The directory of the freeze markers.
+/// The directory of the marker files that record which applications are frozen.
 const MARKER_DIR: &str = "frozen";
 const MARKER_BYTES_MAX: u64 = 1 << 20;
 /// The delay before a failed thaw is retried.
@@ -40,7 +40,7 @@ impl FreezeMarker {
         program::run(&self.thaw, self.told.as_bytes(), Duration::from_secs(self.timeout_s.into()))
     }
 
-    /// Retries the thaw until it succeeds, and removes the marker.
+    /// Retries the thaw hook until it succeeds, and then removes the marker file that records the freeze.
     fn thaw_with_retries(&self, disk: &Arc<dyn Disk>, source: SourceId) {
         while let Err(error) = self.run() {
             tracing::error!(%source, error = chain_of(&error), "the application is still frozen: the thaw hook failed");
@@ -173,7 +173,8 @@ impl Source for FrozenSource<'_> {
     }
 }
 
-/// A view whose parts are read at different times, so the application stays frozen until everything is read.
+/// A view of a source that can't be read as of a single instant. The application therefore stays frozen until
+/// everything is read.
 struct FrozenView {
     view: Box<dyn ConsistentView>,
     frozen: Mutex<Option<FreezeGuard>>,

@@ -22,7 +22,7 @@ pub enum HookError {
     /// The program can't be started.
     #[error("the hook {program} can't be started")]
     Start {
-        /// Its path.
+        /// The program's path.
         program: String,
         /// The cause.
         #[source]
@@ -31,28 +31,28 @@ pub enum HookError {
     /// The program exited with a failure status.
     #[error("the hook {program} has failed ({status}): {said}")]
     Failed {
-        /// Its path.
+        /// The program's path.
         program: String,
-        /// Its exit status.
+        /// The program's exit status.
         status: ExitStatus,
-        /// The end of its standard error.
+        /// The last bytes of the program's standard error.
         said: String,
     },
     /// The program timed out, and was killed.
     #[error("the hook {program} timed out after {} seconds", time_max.as_secs())]
     Late {
-        /// Its path.
+        /// The program's path.
         program: String,
         /// The timeout.
         time_max: Duration,
     },
-    /// The freeze marker can't be written, so the application was not frozen.
+    /// The marker file that records a freeze can't be written, so the application was not frozen.
     #[error("failed to write the freeze marker")]
     Unnoted(#[source] DiskError),
     /// The application was thawed before a consistent view was established.
     #[error("the application was thawed after {} seconds, before a consistent view was established", frozen.as_secs())]
     Thawed {
-        /// How long it was frozen.
+        /// How long the application was frozen.
         frozen: Duration,
     },
 }
@@ -69,7 +69,8 @@ pub(super) fn run(command: &[String], stdin_bytes: &[u8], time_max: Duration) ->
     let mut child = process.spawn().map_err(start)?;
     let group = Pid::from_child(&child);
     if let Some(mut input) = child.stdin.take() {
-        // The input may exceed the pipe's capacity, and the timeout also applies to a hook that never reads it.
+        // Write the input on another thread. An input that exceeds the pipe's capacity blocks if the hook never reads
+        // it, and the timeout must still apply.
         let document = stdin_bytes.to_vec();
         let write = move || drop(input.write_all(&document));
         std::thread::Builder::new().name("hook-input".into()).spawn(write).map_err(start)?;
@@ -90,7 +91,8 @@ pub(super) fn run(command: &[String], stdin_bytes: &[u8], time_max: Duration) ->
     }
 }
 
-/// Waits for a program's exit, and returns the end of its standard error, where a stack trace has the cause.
+/// Waits for a program to exit. Returns the exit status and the last bytes of standard error, because a stack trace
+/// ends with the cause.
 fn wait(mut child: Child) -> io::Result<(ExitStatus, String)> {
     let mut said = Vec::new();
     if let Some(mut errors) = child.stderr.take() {

@@ -63,7 +63,7 @@ pub struct AfterRestoreHook {
 }
 
 impl AfterRestoreHook {
-    /// A command with the timeout of the source's other hooks.
+    /// Creates a hook that runs `command` with the same timeout as the source's other `hooks`.
     pub(crate) const fn new(command: Vec<String>, hooks: &Hooks) -> Self {
         Self { command, timeout: hooks.timeout() }
     }

@@ -47,7 +47,7 @@ impl HookTable {
         Self { before, freeze, thaw, after, failure, finally, after_restore, timeout_s, frozen_s_max }
     }
 
-    /// The hooks around snapshots, and `after_restore`.
+    /// Splits the table into the hooks that run around snapshots, and the `after_restore` command.
     pub(crate) fn split(self) -> (Hooks, Vec<String>) {
         let Self { before, freeze, thaw, after, failure, finally, after_restore, timeout_s, frozen_s_max } = self;
         (Hooks { before, freeze, thaw, after, failure, finally, timeout_s, frozen_s_max }, after_restore)

@@ -1,4 +1,4 @@
-//! The order stream to the leader, which stays open while the agent runs.
+//! The stream on which the agent receives run orders from the leader. It stays open while the agent runs.
 //!
 //! There is one connection at a time. The agent tries the members in turn, and follows redirects to the leader. Retries
 //! use exponential backoff up to 30 seconds, with jitter between half and all of the delay. Runs continue meanwhile,
@@ -38,7 +38,8 @@ const WELCOME_TIMEOUT: Duration = Duration::from_secs(10);
 /// The bounds on the heartbeat interval that the leader requests.
 const HEARTBEAT_INTERVAL: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
 /// Capacity of the outgoing queue: enough for a `Hello` and every run's result. When the queue is full, heartbeats and
-/// progress reports are dropped. If a result does not fit, the stream is closed and the result is sent on the next one.
+/// progress reports are dropped. If a result does not fit, the stream is closed and the result is sent on the next
+/// stream.
 const MESSAGES_MAX: usize = 2 * RUNS_MAX;
 
 /// Opens mutually authenticated connections to members.
@@ -93,7 +94,7 @@ impl RunHandle {
     }
 }
 
-/// The follower's side of a [`RunHandle`].
+/// The other ends of a [`RunHandle`]'s channels, used to read the run's progress and to cancel the run.
 struct ActiveRun {
     progress: watch::Receiver<(u64, u64)>,
     stop: watch::Sender<bool>,
@@ -177,37 +178,37 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         self.presence.subscribe()
     }
 
-    /// Reports the offset of the host's clock to the leader.
+    /// Makes the heartbeats report the host's clock offset to the leader.
     #[must_use]
     pub fn with_corrected(self, corrected: CorrectedClock) -> Self {
         Self { corrected: Some(corrected), ..self }
     }
 
-    /// Accepts operators' jobs.
+    /// Sets the handler for the operators' job requests that the leader relays.
     #[must_use]
     pub fn with_jobs(self, jobs: Arc<dyn JobHandler>) -> Self {
         Self { jobs: Some(jobs), ..self }
     }
 
-    /// Reports the agent's problems to the leader.
+    /// Sets the provider of the agent's problems, which the heartbeats report to the leader.
     #[must_use]
     pub fn with_problems(self, problems: Arc<dyn Problems>) -> Self {
         Self { problems: Some(problems), ..self }
     }
 
-    /// Reports the progress of journals to the leader.
+    /// Sets the function that returns each journal's progress, which the heartbeats report to the leader.
     pub(crate) fn with_journals(self, journals: JournalReports) -> Self {
         Self { journals: Some(journals), ..self }
     }
 
-    /// Answers a call in the background. If the answer is lost, the operator's client asks again.
+    /// Answers an operator's job request in the background. If the answer is lost, the operator's client asks again.
     fn answer(&self, JobCall { call, request }: JobCall, out: &mpsc::Sender<FromAgent>) {
         let Some((jobs, request)) = self.jobs.clone().zip(request) else { return };
         let out = out.clone();
         tokio::spawn(async move { out.try_send(wire::job_answer(call, jobs.answer(request).await)).ok() });
     }
 
-    /// Follows the leader until `stop` becomes true, or the state can't be saved.
+    /// Receives and carries out the leader's orders until `stop` becomes true, or the run table can't be saved.
     pub async fn keep(mut self, mut stop: watch::Receiver<bool>) -> Result<(), OrdersError> {
         let mut failures = 0_u32;
         while !*stop.borrow() {
@@ -235,8 +236,8 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         // The delay doubles once per pass over the members, so that a dead member does not delay the others.
         let members = u32::try_from(self.host.dial.members(&self.host.members).len()).unwrap_or(u32::MAX);
         let whole = BACKOFF.0.saturating_mul(1 << (failures / members.max(1)).min(10)).min(BACKOFF.1);
-        // If the random number generator fails, wait the full delay without jitter. That is no worse than a slow
-        // member.
+        // If the random number generator fails, wait the full delay without jitter. The extra wait does no more harm
+        // than a member that responds slowly.
         let share = random_array::<1>(self.host.entropy.as_ref()).map_or(255, |[byte]| byte);
         whole / 2 + whole / 2 * u32::from(share) / 255
     }
@@ -277,7 +278,8 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         members.get(self.next).cloned()
     }
 
-    /// Runs one stream from dial to close. Also returns whether the leader accepted it.
+    /// Opens one order stream to a member, and handles messages until the stream closes. Returns why the stream ended,
+    /// and whether the leader had accepted it.
     async fn follow(&mut self, stop: &mut watch::Receiver<bool>) -> Result<(StreamEnd, bool), OrdersError> {
         let Some(address) = self.address() else { return Ok((StreamEnd::Lost, false)) };
         let host = Arc::clone(&self.host);
@@ -371,7 +373,8 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         }
     }
 
-    /// Records a run's result, and performs the effects. Returns `false` if a message could not be sent.
+    /// Records a run's result in the run table, and performs the actions that the table returns. Returns `false` if a
+    /// message could not be sent.
     fn record_result(
         &mut self,
         ended: &Result<(RunId, RunEnd), JoinError>,
@@ -384,8 +387,8 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         self.apply_effects(effects, out)
     }
 
-    /// Performs effects. Returns `false` if a message could not be sent; the stream must then end, and the message is
-    /// sent on the next one.
+    /// Performs the actions that the run table returned. Returns `false` if a message could not be sent. The caller
+    /// must then close the stream; the message is sent on the next stream.
     fn apply_effects(
         &mut self,
         effects: Vec<Effect>,

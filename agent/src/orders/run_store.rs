@@ -1,8 +1,8 @@
 //! Saves the state of the runs across restarts.
 //!
-//! One small file holds the start counter, and the accepted runs whose results the leader has not acknowledged. It is
-//! replaced atomically and synced before a run starts. An unreadable file stops the agent: an empty state could repeat
-//! a run, and its start counter would be refused by the coordinator.
+//! One small file holds the count of agent starts, and the accepted runs whose results the leader has not acknowledged.
+//! It is replaced atomically and synced before a run starts. An unreadable file stops the agent: with an empty state
+//! the agent could repeat a run, and the coordinator would refuse its reset count of starts.
 
 use std::sync::Arc;
 
@@ -11,20 +11,20 @@ use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 
 use super::run_table::RunTable;
 
-/// A run takes a few hundred bytes, so a full [`RunTable`] fits.
+/// The size limit of the saved run orders. A run takes a few hundred bytes, so a full [`RunTable`] fits.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const VERSION: u32 = 1;
 
-/// The file can't be read or written.
+/// The file with the agent's saved run orders can't be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum OrdersError {
     /// The disk failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The file is of a later version.
+    /// The file has a newer format version than this release supports.
     #[error("the saved run orders have unsupported format version {found}")]
     UnknownVersion {
-        /// The version.
+        /// The format version found in the file.
         found: u32,
     },
     /// The contents are not valid run state.
@@ -47,7 +47,8 @@ pub struct RunStore {
 }
 
 impl RunStore {
-    /// Opens the file, increments the start counter, and returns the state that the previous process left.
+    /// Opens the file of saved run orders, increments the count of agent starts, and returns the run table that the
+    /// previous process left.
     pub fn open(disk: Arc<dyn Disk>, path: &str) -> Result<(Self, RunTable), OrdersError> {
         let (last, book) = if disk.exists(path)? { read(disk.as_ref(), path)? } else { (0, RunTable::default()) };
         let book = book.after_restart();
@@ -56,17 +57,18 @@ impl RunStore {
         Ok((memory, book))
     }
 
-    /// Creates the file of an agent that replaces one with the same id, whose last start had the number `boot`.
+    /// Creates an empty store for an agent that replaces an earlier agent with the same id. The count of agent starts
+    /// continues from `boot`, the earlier agent's last value.
     pub(crate) fn create_after(disk: Arc<dyn Disk>, path: &str, boot: u64) -> Result<(), OrdersError> {
         Self { disk, path: path.to_owned(), boot }.keep(&RunTable::default())
     }
 
-    /// The number of this start, from 1.
+    /// How many times the agent has started, including this start.
     pub const fn boot(&self) -> u64 {
         self.boot
     }
 
-    /// Saves the state durably.
+    /// Saves the run table durably.
     pub fn keep(&self, book: &RunTable) -> Result<(), OrdersError> {
         let stored = StoredOrders { version: VERSION, boot: self.boot, book: book.clone() };
         let bytes = serde_json::to_vec(&stored).map_err(OrdersError::Json)?;

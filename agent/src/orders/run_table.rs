@@ -11,8 +11,9 @@
 //! ```
 //!
 //! A source never has two runs in progress. After a long partition, the leader may have abandoned a run that continues
-//! here. The order's fence shows which run is newer; the older one is cancelled, and the newer one starts when it has
-//! ended. Effects must be performed in order, so that the state is durable before any action that depends on it.
+//! here. The fencing number in each order shows which run is newer. The older run is cancelled, and the newer run waits
+//! for it to end. Effects must be performed in order, so that the state is durable before any action that depends on
+//! it.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +31,7 @@ pub struct RunOrder {
     pub run: RunId,
     /// The source.
     pub source: SourceId,
-    /// The period of its schedule.
+    /// The period of the source's schedule to which the run belongs.
     pub period: u64,
     /// The attempt number within the period, from 1.
     pub attempt: u32,
@@ -43,13 +44,13 @@ pub struct RunOrder {
 /// Why a run is ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunCause {
-    /// Its scheduled period has begun.
+    /// A new period of the source's schedule has begun.
     Schedule,
-    /// An earlier attempt of the period failed.
+    /// An earlier attempt in the same schedule period failed.
     Retry,
-    /// An operator requested it.
+    /// An operator requested the run.
     Manual,
-    /// An operator requested it, overriding blackouts and concurrency limits.
+    /// An operator requested the run, overriding blackouts and concurrency limits.
     Forced,
 }
 
@@ -71,13 +72,14 @@ pub enum LeaderMessage {
     Start(RunOrder),
     /// Cancel a run.
     CallOff(RunId),
-    /// The run's result is committed to the log.
+    /// The run's result is committed to the coordinator's Raft log.
     EndNoted(RunId),
     /// The cluster rejected the run's result.
     EndRefused {
         /// The run.
         run: RunId,
-        /// Whether the run is over anyway: it ended in another way, or the cluster does not know it.
+        /// Whether the run is over despite the rejection: the cluster has recorded another end for the run, or does not
+        /// know the run.
         is_over: bool,
     },
 }
@@ -85,7 +87,7 @@ pub enum LeaderMessage {
 /// An action for the caller. Effects must be performed in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Make the state durable. If that fails, no later effect may be performed.
+    /// Save the run table durably. If that fails, no later effect may be performed.
     Keep,
     /// Start a run.
     Begin(RunOrder),
@@ -97,7 +99,7 @@ pub enum Effect {
     Ended(RunId, RunEnd),
 }
 
-/// The state of every run that the agent has accepted and the leader has not acknowledged as ended.
+/// The state of the runs that the agent has accepted. A run is removed once the leader has acknowledged its result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Book")]
 pub struct RunTable {
@@ -122,7 +124,7 @@ enum Entry {
 }
 
 impl Entry {
-    /// The source and the fence of a run that has not ended.
+    /// The source and the fencing number of a run that has not ended.
     const fn open(&self) -> Option<(SourceId, u64)> {
         match self {
             Self::Waiting(order) => Some((order.source, order.fence)),
@@ -193,12 +195,14 @@ impl RunTable {
                 self.runs.remove(&run);
                 vec![Effect::Keep]
             }
-            // The leader abandoned the run first. The result will be sent and acknowledged when the run ends here.
+            // The leader abandoned the run before it ended on this agent. Keep the entry: the result will be sent and
+            // acknowledged when the run ends.
             _ => Vec::new(),
         }
     }
 
-    /// Turns a rejected result into a failure. A failure that is also rejected is sent again on the next stream.
+    /// Marks a run as failed because the cluster rejected its result. If the rejected result was already a failure, it
+    /// is sent again on the next stream to the leader.
     fn fail_rejected(&mut self, run: RunId) -> Vec<Effect> {
         match self.runs.get(&run) {
             Some(Entry::Ended(RunEnd::Snapshot(_) | RunEnd::CalledOff)) => {
@@ -229,7 +233,8 @@ impl RunTable {
             })
             .collect();
         if others.iter().any(|(_, _, fence)| *fence > order.fence) {
-            // The cluster has already abandoned this run, because it has since started a newer one.
+            // The order is stale: the cluster has since started a newer run of the source, and has therefore abandoned
+            // this run.
             return vec![Effect::Ended(order.run, RunEnd::CalledOff)];
         }
         let Preemption { mut effects, waits } = self.preempt(&others);
@@ -241,7 +246,8 @@ impl RunTable {
         effects
     }
 
-    /// Cancels the older runs of a source. Returns the effects, and whether any of those runs must stop first.
+    /// Cancels the older runs of a source. Returns the effects, and whether any of those runs must stop before the new
+    /// run can start.
     fn preempt(&mut self, others: &[(RunId, Entry, u64)]) -> Preemption {
         let mut preemption = Preemption { effects: Vec::new(), waits: false };
         for (run, entry, _) in others {

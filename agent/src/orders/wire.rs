@@ -25,7 +25,7 @@ pub(super) enum Incoming {
     Said(LeaderMessage),
     /// An operator's request.
     Job(JobCall),
-    /// The member is ending the stream.
+    /// The coordinator member is closing the order stream because of this failure.
     Failure(Failure),
 }
 

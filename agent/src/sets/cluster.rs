@@ -1,4 +1,4 @@
-//! The barrier of a recovery set whose members synchronise through the coordinator's leader.
+//! The barrier of a recovery set whose sources synchronise through the coordinator's leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +12,12 @@ use tokio::runtime::Handle;
 use super::{SetBarrier, SetStep};
 use crate::group::reach_set_step;
 
-/// Longer than the leader waits for absent members.
+/// How long a source waits for the rest of its recovery set to be ready. This is longer than the leader's own wait for
+/// absent sources.
 const READY_WAIT: Duration = Duration::from_mins(2);
 
-/// One run's handle. Its methods block, and must not be called on the runtime's own threads.
+/// One run's handle to its recovery set's barrier. Its methods block, and must not be called on the runtime's own
+/// threads.
 pub(crate) struct ClusterBarrier {
     pub(crate) members: Arc<Members>,
     pub(crate) runtime: Handle,
@@ -25,7 +27,8 @@ pub(crate) struct ClusterBarrier {
 }
 
 impl ClusterBarrier {
-    /// Polls until all members have reached the step. If the wait times out first, the last request is still sent.
+    /// Polls the leader until all sources of the recovery set have reached `step`. A timeout does not cancel the
+    /// request in flight, so the leader still learns of the step.
     fn wait_for(&self, step: SetStep, wait: Duration) -> Option<SetProgress> {
         let request = SetStepRequest { source: self.source.0.to_vec(), run: self.run.0.to_vec(), step: step.into() };
         let reached = async {

@@ -1,4 +1,4 @@
-//! The barrier of a recovery set whose members are captured by threads of one process.
+//! The barrier of a recovery set whose sources are captured by threads of one process.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -9,7 +9,7 @@ use strongroom_core::id::SourceId;
 
 use super::{SetBarrier, SetStep};
 
-/// How long a member waits for the others to start.
+/// How long a source waits for the other sources of its recovery set to start.
 const READY_WAIT: Duration = Duration::from_secs(90);
 
 struct Shared {
@@ -18,14 +18,15 @@ struct Shared {
     changed: Condvar,
 }
 
-/// One member's handle. Dropping it releases the others, also if the member never started.
+/// One source's handle to its recovery set's barrier. Dropping the handle unblocks the other sources, even if this
+/// source's backup never started.
 pub struct LocalBarrier {
     shared: Arc<Shared>,
     member: SourceId,
 }
 
 impl LocalBarrier {
-    /// A handle for each member of a capture, in their order.
+    /// Creates a barrier handle for each source in `capture.members`, in the same order.
     pub fn for_members(capture: SetCapture) -> Vec<Self> {
         let shared = Arc::new(Shared { capture, reached: Mutex::default(), changed: Condvar::new() });
         shared.capture.members.iter().map(|member| Self { shared: Arc::clone(&shared), member: *member }).collect()

@@ -1,4 +1,5 @@
-//! Stores the report on each spooled snapshot's comparison until the coordinator has it.
+//! Stores reports on how each spooled snapshot compares with the previous snapshot, until the coordinator has received
+//! them.
 //!
 //! A report holds no class names. If the newest report has findings, it is kept after delivery, because rebuilding a
 //! room's coordinator needs it.
@@ -24,13 +25,15 @@ fn path(source: SourceId, sequence: u64) -> String {
     format!("{}/{sequence:020}.json", directory(source))
 }
 
-/// Tags stay encrypted, unless the policy already names them or has a retention rule that needs them.
+/// Whether a snapshot's tags may be sent to the coordinator unencrypted. They may only if the backup policy already
+/// names them all, or has a retention rule that uses tags.
 fn may_report(tags: &[String], policy: Option<&BackupPolicy>) -> bool {
     let Some(policy) = policy else { return tags.is_empty() };
     !policy.tag_rules().is_empty() || tags.iter().all(|tag| policy.snapshot_tags().any(|it| it.as_str() == tag))
 }
 
-/// Reduces a comparison to what the coordinator may know.
+/// Builds the coordinator's report on how a snapshot compares with the previous snapshot. It omits what the coordinator
+/// must not learn, such as class names.
 pub(super) fn report(
     sequence: u64,
     snapshot: SnapshotId,
@@ -72,8 +75,8 @@ pub(super) fn write(disk: &Arc<dyn Disk>, source: SourceId, report: &ComparisonR
     durable_replace(disk, &path(source, report.sequence), &serde_json::to_vec(report).unwrap_or_default())
 }
 
-/// The report on a snapshot, if the spool has an intact one. A lost report is tolerated, because the next one lists the
-/// open findings again.
+/// Reads a snapshot's comparison report from the spool; `None` if the report is missing or corrupt. A lost report is
+/// tolerated, because the next report lists the open findings again.
 pub fn spooled_comparison(
     disk: &dyn Disk,
     source: SourceId,
@@ -83,7 +86,7 @@ pub fn spooled_comparison(
     Ok(json.and_then(|json| serde_json::from_slice(&json).ok()))
 }
 
-/// The files that are obsolete once this snapshot is delivered.
+/// The paths of the comparison reports that are obsolete once the snapshot `sequence` is delivered.
 pub(super) fn obsolete(disk: &dyn Disk, source: SourceId, sequence: u64) -> Vec<String> {
     let has_findings = spooled_comparison(disk, source, sequence).ok().flatten().is_some_and(|it| it.has_findings());
     let first_kept = sequence.saturating_add(u64::from(!has_findings));

@@ -10,12 +10,12 @@ use super::segments::JOURNAL;
 use super::source_index::{self, PACKS, SourceIndex, manifest_path};
 use super::{MANIFEST_BYTES_MAX, SPOOL, SpoolError, create_directories};
 
-/// The position of a source's spool in its chain of snapshots.
+/// How far a source's snapshots have been spooled and delivered, as sequence numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpoolPosition {
-    /// The sequence number up to which everything is delivered.
+    /// The sequence number up to which all snapshots have been delivered to the depots.
     pub delivered: u64,
-    /// The sequence number of its newest manifest; 0 if it has none.
+    /// The sequence number of the newest spooled manifest; 0 if there is none.
     pub newest: u64,
 }
 
@@ -36,7 +36,7 @@ impl SpoolPosition {
     }
 }
 
-/// Sets the sequence number up to which everything counts as delivered.
+/// Marks all snapshots up to `sequence` as delivered to the depots.
 pub fn set_delivered(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64) -> Result<(), SpoolError> {
     create_directories(disk, source)?;
     SourceIndex::write_delivered(disk, source, sequence)
@@ -48,7 +48,8 @@ pub fn add_manifest(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64, manif
     Ok(durable_replace(disk, &manifest_path(source, sequence), manifest)?)
 }
 
-/// Makes a source's spool continue after a snapshot that the depots already have. No process may have the spool open.
+/// Records a snapshot that the depots already have as delivered, and stores its manifest so that the next backup
+/// continues from it. No process may have the spool open.
 pub fn go_on_behind(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64, manifest: &[u8]) -> Result<(), SpoolError> {
     create_directories(disk, source)?;
     durable_replace(disk, &manifest_path(source, sequence), manifest)?;

@@ -1,8 +1,9 @@
 //! The journal segments in the spool, and which depots have signed for each.
 //!
-//! A segment stays in `spool/<source>/journal/` until a later snapshot is delivered, so that a new or emptied depot gets
-//! the whole open interval. If space is needed earlier, one that all depots store is *evicted*: its file is emptied. The
-//! empty file records that a depot without this segment can't recover the interval.
+//! A segment stays in `spool/<source>/journal/` until a later snapshot is delivered, so that a new or emptied depot
+//! gets the whole journal since the last snapshot. If space is needed earlier, a segment that all depots store is
+//! *evicted*: its file is emptied. The empty file records that the segment existed, so a depot that lacks the segment
+//! is known to have an incomplete journal.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +35,8 @@ fn path(source: SourceId, name: SegmentName) -> String {
 struct Spooled {
     /// The segment's size; 0 if it was evicted.
     bytes: u64,
-    /// The time up to which the earlier segments cover the journal; `None` if an earlier process wrote this segment.
+    /// Every transaction committed before this time is in earlier segments. `None` if a previous agent process wrote
+    /// this segment.
     caught_up_before: Option<MonotonicTime>,
     signed_by: BTreeSet<DepotId>,
 }
@@ -44,14 +46,15 @@ struct Spooled {
 pub(super) struct SpooledJournal {
     segments: BTreeMap<SegmentName, Spooled>,
     caught_up: Option<MonotonicTime>,
-    /// The depots of the route, each with the failure of its latest upload.
+    /// The destination depots, each with the error of its latest upload if that upload failed.
     depots: BTreeMap<DepotId, Option<(Code, String)>>,
     route_failure: Option<(Code, String)>,
     changes: watch::Sender<()>,
 }
 
 impl SpooledJournal {
-    /// Lists what an earlier process has left, and removes the intervals before the `delivered` snapshot.
+    /// Indexes the journal segments that an earlier process left, and removes the segments that precede the `delivered`
+    /// snapshot.
     fn open(disk: &dyn Disk, source: SourceId, delivered: u64) -> Result<Self, DiskError> {
         let (mut journal, directory) = (Self::default(), directory(source));
         if !disk.exists(&directory)? {
@@ -70,7 +73,8 @@ impl SpooledJournal {
         self.segments.values().map(|it| it.bytes).sum()
     }
 
-    /// Drops the intervals before a snapshot, and returns the paths and sizes of their files.
+    /// Drops from the index the segments that precede the snapshot `sequence`, and returns the paths and sizes of their
+    /// files.
     pub(super) fn take_before(&mut self, source: SourceId, sequence: u64) -> Vec<(String, u64)> {
         let taken = self.segments.extract_if(..SegmentName::before(sequence), |_, _| true);
         taken.map(|(name, it)| (path(source, name), it.bytes)).collect()
@@ -80,8 +84,8 @@ impl SpooledJournal {
         !self.depots.is_empty() && self.depots.keys().all(|depot| segment.signed_by.contains(depot))
     }
 
-    /// Evicts one segment, and returns its size. The newest is kept, because a restarted agent continues the chain from
-    /// it.
+    /// Empties the file of one segment that all depots have signed for, and returns the bytes freed. The newest segment
+    /// is never evicted, because a restarted agent continues the segment chain from it.
     fn evict(&mut self, disk: &Arc<dyn Disk>, source: SourceId) -> Option<u64> {
         let (&name, _) = self.segments.iter().rev().skip(1).find(|(_, it)| it.bytes > 0 && self.is_confirmed(it))?;
         durable_replace(disk, &path(source, name), &[]).ok()?;
@@ -102,7 +106,7 @@ impl SpooledJournal {
 }
 
 impl State {
-    /// A source's segments, which are listed on first use.
+    /// The index of a source's spooled segments. It is built from the directory on first use.
     pub(super) fn journal(&mut self, disk: &dyn Disk, source: SourceId) -> Result<&mut SpooledJournal, DiskError> {
         Ok(match self.journals.entry(source) {
             Entry::Occupied(known) => known.into_mut(),
@@ -117,7 +121,7 @@ impl State {
 }
 
 impl Spool {
-    /// Evicts a segment of any source. Returns whether there was one.
+    /// Frees space by evicting one journal segment of any source. Returns whether a segment could be evicted.
     pub(super) fn evict_segment(&self, state: &mut State) -> bool {
         let freed = state.journals.iter_mut().find_map(|(source, journal)| journal.evict(&self.disk, *source));
         state.used = state.used.saturating_sub(freed.unwrap_or_default());
@@ -141,7 +145,7 @@ impl Spool {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ShippingProgress {
-    /// Each depot of the route, with the latest time up to which it has signed for everything.
+    /// Each destination depot, with the time up to which that depot has signed for the whole journal.
     pub depots: Vec<(DepotId, Option<MonotonicTime>)>,
     /// The size of the segments that some depot lacks.
     pub waiting_bytes: u64,
@@ -150,7 +154,7 @@ pub struct ShippingProgress {
 }
 
 impl ShippingProgress {
-    /// The latest time up to which all depots of the route have signed for everything.
+    /// The time up to which every destination depot has signed for the whole journal.
     pub fn confirmed_until(&self) -> Option<MonotonicTime> {
         self.depots.iter().map(|(_, until)| *until).min().flatten()
     }
@@ -172,8 +176,8 @@ impl SegmentSpool {
         Ok(Self { spool, source })
     }
 
-    /// Runs `work` on the source's segments. If the spool was closed and can't be listed again, returns `T::default()`,
-    /// which reports nothing as confirmed.
+    /// Runs `work` on the index of the source's segments. If the spool was closed and the index can't be rebuilt,
+    /// returns `T::default()`, so that no segment appears confirmed.
     fn with<T: Default>(&self, work: impl FnOnce(&mut SpooledJournal) -> T) -> T {
         self.spool.lock().journal(self.spool.disk.as_ref(), self.source).map(work).unwrap_or_default()
     }
@@ -206,22 +210,22 @@ impl SegmentSpool {
         Ok(())
     }
 
-    /// Reads a segment. An evicted one is empty.
+    /// Reads a segment. Returns no bytes if the segment was evicted to free space.
     pub fn read(&self, name: SegmentName) -> Result<Vec<u8>, DiskError> {
         self.spool.disk.read(&path(self.source, name), SEGMENT_BYTES_MAX as u64)
     }
 
-    /// The last segment after a snapshot.
+    /// The newest spooled segment of the journal that starts at the snapshot `base`.
     pub fn newest(&self, base: SnapshotId) -> Option<SegmentName> {
         self.with(|journal| journal.segments.keys().rfind(|name| name.base == base).copied())
     }
 
-    /// Records that everything that was committed before `at` is in the spool.
+    /// Records that the spool holds every transaction that the source committed before `at`.
     pub fn note_caught_up(&self, at: MonotonicTime) {
         self.with(|journal| journal.caught_up = Some(at));
     }
 
-    /// What the depots have confirmed.
+    /// How much of the journal the depots have confirmed.
     pub fn progress(&self) -> ShippingProgress {
         self.with(|journal| journal.progress())
     }
@@ -248,7 +252,7 @@ impl SegmentSpool {
         self.with(|journal| journal.segments.get_mut(&name).map(|it| it.signed_by.insert(depot)));
     }
 
-    /// Replaces all receipts of a depot with its signed listing.
+    /// Records that a depot holds exactly the segments in its signed listing, whatever receipts it sent earlier.
     pub(crate) fn note_listed(&self, depot: DepotId, listed: &[StoredSegment]) {
         let sizes: BTreeMap<SegmentName, u64> = listed.iter().map(|it| (it.name, it.bytes)).collect();
         self.with(|journal| {
@@ -262,7 +266,8 @@ impl SegmentSpool {
         });
     }
 
-    /// Sets the depots that must sign, and why the route is empty or outdated.
+    /// Sets the depots that must sign for each segment. `failure` is the reason if that list is empty or could not be
+    /// refreshed.
     pub(crate) fn set_route(&self, depots: impl IntoIterator<Item = DepotId>, failure: Option<(Code, String)>) {
         self.with(|journal| {
             journal.depots = depots.into_iter().map(|depot| (depot, journal.depots.remove(&depot).flatten())).collect();

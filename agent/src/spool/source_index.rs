@@ -1,7 +1,8 @@
 //! The in-memory index of one source's spooled files.
 //!
 //! It defines the file names, and tracks which files are still needed. It is rebuilt from the directory when a process
-//! starts, and updated along with the files. After that, the spool removes the files that the index drops.
+//! starts, and updated along with the files. After startup, the index only returns obsolete files, and the spool
+//! deletes them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,15 +20,15 @@ use super::{MANIFEST_BYTES_MAX, SPOOL, SpoolError, create_directories};
 pub(super) const PACKS: &str = "packs";
 pub(super) const MANIFESTS: &str = "manifests";
 const DELIVERED: &str = "delivered";
-/// The file contains one decimal number.
+/// The size limit of the `delivered` file, which contains one sequence number in decimal.
 const DELIVERED_BYTES_MAX: u64 = 64;
 
 /// A pack in the spool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WaitingPack {
-    /// Its id.
+    /// The pack's id.
     pub pack: PackId,
-    /// Its file size.
+    /// The size of the pack file.
     pub bytes: u64,
     /// The Merkle root at the end of the pack.
     pub root: MerkleRoot,
@@ -38,15 +39,15 @@ pub struct WaitingPack {
 /// A manifest in the spool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaitingManifest {
-    /// Its sequence number, from 1.
+    /// The snapshot's sequence number, from 1.
     pub sequence: u64,
-    /// Its snapshot.
+    /// The snapshot that the manifest describes.
     pub snapshot: SnapshotId,
-    /// Its file size.
+    /// The size of the manifest file.
     pub bytes: u64,
-    /// The packs that its snapshot adds to those of the previous snapshot.
+    /// The packs that this snapshot adds to the packs of the previous snapshot.
     pub packs: Vec<PackRef>,
-    /// Whether the snapshot needs only these packs.
+    /// Whether the snapshot needs only the packs that it adds, and no pack of an earlier snapshot.
     pub stands_alone: bool,
     /// Whether the snapshot captured everything that it should.
     pub is_complete: bool,
@@ -71,7 +72,7 @@ impl WaitingManifest {
 /// The index of one source's spooled files.
 pub(super) struct SourceIndex {
     source: SourceId,
-    /// In the order in which they were added.
+    /// The spooled packs, in the order in which they were added.
     packs: Vec<WaitingPack>,
     /// The spooled packs that every depot has.
     held: BTreeSet<PackId>,
@@ -139,7 +140,7 @@ impl SourceIndex {
         Ok(text.and_then(|text| String::from_utf8(text).ok()?.trim().parse().ok()).unwrap_or_default())
     }
 
-    /// Durably records the sequence number up to which everything is delivered.
+    /// Durably records that all snapshots up to `sequence` have been delivered to the depots.
     pub(super) fn write_delivered(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64) -> Result<(), SpoolError> {
         Ok(durable_replace(disk, &format!("{SPOOL}/{source}/{DELIVERED}"), sequence.to_string().as_bytes())?)
     }
@@ -219,7 +220,7 @@ impl SourceIndex {
         self.packs.iter().any(|waiting| waiting.pack == pack) && self.held.insert(pack)
     }
 
-    /// Drops one pack that every depot has from the index, and returns it with its size.
+    /// Picks a pack that every depot has, and drops it from the index. Returns the pack's id and size.
     pub(super) fn take_held(&mut self) -> Option<(PackId, u64)> {
         let pack = self.held.pop_first()?;
         let at = self.packs.iter().position(|waiting| waiting.pack == pack)?;

@@ -1,4 +1,5 @@
-//! Injects every fault at every disk operation: a stored snapshot has its packs, and undelivered data is never lost.
+//! Injects every fault at every disk operation. Checks that a stored snapshot has its packs, and that undelivered data
+//! is never lost.
 
 mod segments;
 
@@ -63,7 +64,7 @@ fn snapshot(sequence: u64) -> SnapshotId {
     SnapshotId([u8::try_from(sequence).unwrap(); 16])
 }
 
-/// The scenario's acknowledged progress.
+/// How far the test scenario got: the manifest writes and deliveries that the spool reported as successful.
 #[derive(Debug, Default)]
 struct Done {
     manifests: u64,

@@ -1,4 +1,5 @@
-//! Commits spooled snapshots. A snapshot that waits for an unavailable depot is committed again by each upload.
+//! Commits spooled snapshots at the coordinator. While a snapshot stays in the spool for an unavailable depot, each new
+//! upload repeats its commit.
 
 use strongroom_core::manifest::SignedHead;
 
@@ -8,8 +9,9 @@ use crate::spool::SpoolError;
 impl<O: CoordinatorClient> Uploader<O> {
     /// Commits a snapshot, and returns whether it is protected.
     ///
-    /// Retention might have pruned the snapshot since an earlier upload committed it. If the coordinator knows a later
-    /// spooled snapshot, that proves the commit, because each head contains the hash of the previous head.
+    /// Retention might have pruned the snapshot since an earlier upload committed it. The coordinator then no longer
+    /// knows the snapshot. If it knows a later spooled snapshot, this snapshot must have been committed too, because
+    /// each manifest head contains the hash of the previous head.
     pub(super) async fn commit(&mut self, round: &mut UploadSession, wanted: u64) -> Result<bool, UploadError> {
         let (manifests, mut sequence) = (self.spool.manifests(), wanted);
         while round.known_committed < wanted {

@@ -64,7 +64,8 @@ pub(super) async fn run_connection(
                 return;
             }
             failures = 0;
-            // The depot may replicate the base in the meantime, but reports that only on a new connection.
+            // If the depot lacks the base snapshot, reconnect periodically even without work. The depot may replicate
+            // the base meanwhile, but reports that only on a new connection.
             let idle_timeout = if lacks_base { interval } else { Duration::MAX };
             interval = if lacks_base { (interval * 2).min(BASE_CHECK_INTERVAL.1) } else { BASE_CHECK_INTERVAL.0 };
             drop(tokio::time::timeout(idle_timeout, transfer.wait_for_work()).await);
@@ -80,8 +81,8 @@ pub(super) async fn run_connection(
     }
 }
 
-/// Sends queued objects over an extra connection until none are left for it. If it breaks, its objects move to another
-/// connection. Only the main connection reports the depot as unavailable.
+/// Sends queued objects over an extra connection until there is no more work for that connection. If the connection
+/// breaks, its objects move to another connection. Only the main connection reports the depot as unavailable.
 pub(super) async fn run_extra_connection(
     reach: Arc<dyn DepotConnector>,
     destination: Destination,
@@ -101,7 +102,7 @@ fn with_depot_name(event: DepotEvent, of: &Destination) -> DepotEvent {
     let name = |why: String| format!("{} at {}: {why}", of.name, of.address);
     match event {
         DepotEvent::News(news) => DepotEvent::News(news),
-        // The quota is the source's, whichever depot reports it.
+        // Don't name the depot in a quota refusal: the quota belongs to the source, whichever depot reports it.
         DepotEvent::Unavailable(code, ref why) | DepotEvent::Refused(code, ref why) if is_quota_refusal(code, why) => {
             event
         }
@@ -139,14 +140,15 @@ async fn connect_and_send(
     }
     ended.over = match over {
         Ok(()) => None,
-        // The depot responded, but only to refuse the upload.
+        // A refusal of the upload does not count as a response from the depot.
         Err(LaneOver::Refused { code, message, may_retry }) => {
             ended.has_responded = false;
             let code = Code::of_number(code).unwrap_or(Code::DepotRefused);
             Some(if may_retry { DepotEvent::Unavailable(code, message) } else { DepotEvent::Refused(code, message) })
         }
         Err(error) => {
-            // A local read error would recur on a new connection, so the other depots must not wait for this one.
+            // An error in reading the spool would recur on a new connection. Report the depot as unavailable at once,
+            // so that delivery to the other depots does not wait for it.
             ended.has_responded &= !matches!(error, LaneOver::Unreadable(_));
             Some(DepotEvent::Unavailable(Code::DepotUnreachable, chain_of(&error)))
         }
@@ -166,7 +168,8 @@ impl ConnectionOutcome {
     }
 }
 
-/// Whether a depot's refusal is for the policy's quota. The upload protocol identifies it by a fixed reason.
+/// Whether a depot refused an upload because of the quota in the backup policy. The upload protocol marks such a
+/// refusal with a fixed reason string.
 pub(super) fn is_quota_refusal(code: Code, reason: &str) -> bool {
     code == Code::NoSpace && reason == QUOTA_REACHED
 }

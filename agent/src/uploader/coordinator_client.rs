@@ -14,18 +14,19 @@ pub trait CoordinatorClient: Send {
     /// The depots to which the source's packs must be uploaded.
     async fn depots(&self) -> Result<Vec<Destination>, GroupError>;
 
-    /// The depots, and where the snapshot with the sequence number `base` is stored, if that is known.
+    /// Returns the depots to upload to and, if known, whether the snapshot with sequence number `base` is available to
+    /// them.
     async fn route(&mut self, _base: u64) -> Result<Route, GroupError> {
         Ok(Route { depots: self.depots().await?, base: BaseState::Unspecified, policy: None })
     }
 
-    /// Opens an upload, and fences the previous one.
+    /// Opens an upload. The source's previous upload is fenced, so it can no longer commit.
     async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError>;
 
-    /// Commits a snapshot to the source's chain. Returns whether it is protected.
+    /// Commits a snapshot to the source's chain. Returns whether the snapshot is protected.
     async fn commit(&mut self, upload: OpenedUpload, head: &[u8], cut_age_ms: u64) -> Result<bool, GroupError>;
 
-    /// Reports how the snapshot that is committed next compares with the one before it.
+    /// Reports how the snapshot that is about to be committed compares with the previous snapshot.
     async fn report_comparison(&mut self, _report: &ComparisonReport) -> Result<(), GroupError> {
         Ok(())
     }
@@ -36,7 +37,7 @@ pub trait CoordinatorClient: Send {
     /// Records an incident in the audit log, if the coordinator is reachable.
     async fn report(&mut self, incident: Incident);
 
-    /// Records the result of the agent's own check of the residency policy in a route.
+    /// Reports to the coordinator the result of the agent's own residency check of the assigned depots.
     async fn report_policy(&mut self, _report: HostReport) -> Result<(), GroupError> {
         Ok(())
     }

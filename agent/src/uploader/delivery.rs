@@ -7,8 +7,8 @@
 //!
 //! This is a state machine without a clock or I/O. An unavailable or lagging depot does not block a commit. A snapshot
 //! is not delivered until that depot has it, unless the spool runs out of space; the depot then replicates it from the
-//! other depots. A depot that lacks the base signs for packs, but can't accept manifests until it has replicated the
-//! base from another depot.
+//! other depots. A depot that lacks the base snapshot signs for packs, but can't accept manifests until it has
+//! replicated the base from another depot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,8 +31,8 @@ pub(super) enum Step {
 pub(super) struct Delivery {
     /// The sequence number of the snapshot on which the new snapshots build.
     base: u64,
-    /// Whether skipped snapshots stay in the spool until the depot that skipped them has their base. Set while some
-    /// other depot still holds that base.
+    /// Whether to keep spooled increments that a depot skipped because it lacked their base snapshot, until that depot
+    /// has the base. Set while some other depot still holds the base.
     pub(super) keeps_skipped: bool,
     depots: BTreeMap<DepotId, Depot>,
     snapshots: BTreeMap<u64, Snapshot>,
@@ -47,12 +47,12 @@ struct Depot {
     kept: u64,
     is_unavailable: bool,
     lags: bool,
-    /// The depot has reported whether it has the base.
+    /// The depot has reported whether it has the base snapshot.
     is_ready: bool,
     lacks_base: bool,
-    /// The depot continued from a full snapshot, and lacks the manifests before it.
+    /// The depot skipped ahead to a full snapshot, so it lacks the manifests that precede that snapshot.
     has_skipped: bool,
-    /// The depot has skipped manifests, and has since received the base.
+    /// The depot skipped manifests because it lacked their base snapshot, and has since received that base.
     can_fill_gap: bool,
 }
 
@@ -82,10 +82,10 @@ impl Delivery {
         self.snapshots.insert(sequence, Snapshot { packs, stands_alone, commit: Commit::Open });
     }
 
-    /// Records that a depot has accepted the upload, and whether it has the base.
+    /// Records that a depot has accepted the upload, and whether the depot has the base snapshot.
     pub(super) fn ready(&mut self, depot: DepotId, has_base: bool) {
         if let Some(depot) = self.depots.get_mut(&depot) {
-            // A depot that has since been sent a later manifest no longer needs the base.
+            // The base snapshot no longer matters once the depot has been sent a later manifest.
             (depot.is_unavailable, depot.lacks_base) = (false, !has_base && depot.sent == self.base);
             depot.is_ready = true;
             depot.can_fill_gap = has_base && depot.has_skipped;
@@ -99,7 +99,8 @@ impl Delivery {
         }
     }
 
-    /// The available depots that have not signed for a snapshot for which another depot has.
+    /// The available depots that are behind: each has yet to sign for a snapshot that another depot has already signed
+    /// for.
     pub(super) fn behind(&self) -> Vec<DepotId> {
         let is_signed = |snapshot: &&Snapshot| self.depots.values().any(|depot| depot.has_signed(snapshot));
         let signed: Vec<&Snapshot> = self.snapshots.values().filter(is_signed).collect();
@@ -113,13 +114,14 @@ impl Delivery {
         self.depots.get_mut(&depot).is_some_and(|depot| !std::mem::replace(&mut depot.lags, true))
     }
 
-    /// Whether all available depots lack the base, so that no snapshot that builds on it can be restored.
+    /// Whether all available depots lack the base snapshot, so that no increment of that snapshot can be restored.
     pub(super) fn is_base_lost(&self) -> bool {
         let mut available = self.depots.values().filter(|depot| !depot.is_unavailable).peekable();
         available.peek().is_some() && available.all(|depot| depot.lacks_base)
     }
 
-    /// Whether a new delivery could give a depot the manifests that it has skipped.
+    /// Whether restarting the upload would let a depot receive the manifests that it skipped while it lacked their base
+    /// snapshot.
     pub(super) fn can_fill_gap(&self) -> bool {
         self.keeps_skipped && self.depots.values().any(|depot| depot.can_fill_gap)
     }
@@ -139,7 +141,7 @@ impl Delivery {
         self.depots.values().all(|depot| depot.is_unavailable)
     }
 
-    /// The highest sequence number whose manifest all available depots have, if only some depots are available.
+    /// The highest sequence number whose manifest all available depots have. Returns `None` if no depot is unavailable.
     pub(super) fn delivered_to_available(&self) -> Option<u64> {
         let takers = self.depots.values().filter(|depot| !depot.is_unavailable && !depot.lacks_base);
         let kept = takers.map(|depot| depot.kept).min().filter(|_| self.has_unavailable())?;
@@ -187,8 +189,8 @@ impl Delivery {
         steps
     }
 
-    /// The oldest uncommitted snapshot, if at least one depot has signed for it and the rest are unavailable or
-    /// lagging.
+    /// Returns the oldest uncommitted snapshot if it is ready to commit. It is ready when at least one depot has signed
+    /// for its packs, and every depot that has not signed is unavailable or lagging.
     fn next_commit(&mut self) -> Option<u64> {
         let (sequence, snapshot) = self.snapshots.iter_mut().find(|(_, snapshot)| snapshot.commit != Commit::Done)?;
         let has_signed = |depot: &Depot| depot.has_signed(snapshot);
@@ -202,7 +204,7 @@ impl Delivery {
         Some(*sequence)
     }
 
-    /// The newest snapshot up to `kept` that is committed, as are all before it.
+    /// The highest sequence number, at most `kept`, up to which all snapshots are committed.
     fn committed_up_to(&self, kept: u64) -> Option<u64> {
         let is_over = |(sequence, snapshot): (&u64, &Snapshot)| {
             (*sequence <= kept && snapshot.commit == Commit::Done).then_some(*sequence)
@@ -210,11 +212,12 @@ impl Delivery {
         self.snapshots.iter().map_while(is_over).last()
     }
 
-    /// Removes the snapshots whose manifests every depot with the base has, and returns the newest, if any.
+    /// Stops tracking the snapshots whose manifests all depots have stored, and returns the newest of their sequence
+    /// numbers. Depots that lack the base snapshot are ignored.
     fn take_delivered(&mut self) -> Option<u64> {
         let takers = || self.depots.values().filter(|depot| !depot.lacks_base);
         if self.keeps_skipped && takers().all(|depot| depot.has_skipped) {
-            // The spool has the only copy of the skipped manifests.
+            // Every depot that accepts manifests has skipped some, so the spool has their only copy and must keep them.
             return None;
         }
         let kept = takers().map(|depot| depot.kept);
@@ -234,14 +237,14 @@ impl Depot {
         snapshot.packs.iter().all(|pack| self.signed.contains(pack))
     }
 
-    /// The next manifest to send, once the depot has stored the previous one and signed for the packs. A depot that
-    /// lacks the base continues with the first full snapshot.
+    /// The next manifest to send, once the depot has stored the previous manifest and signed for the packs. A depot
+    /// that lacks the base snapshot skips ahead to the first full snapshot.
     fn next_manifest(&mut self, snapshots: &BTreeMap<u64, Snapshot>) -> Option<u64> {
         let mut waiting = snapshots.range(self.sent + 1..);
         let (sequence, snapshot) = waiting.find(|(_, snapshot)| !self.lacks_base || snapshot.stands_alone)?;
         let has_before = self.kept >= self.sent;
-        // Wait until the depot has reported whether it has the base. The snapshot of an unchanged source has no packs
-        // to wait for, so its manifest would otherwise be sent too early.
+        // Wait until the depot has reported whether it has the base snapshot. The snapshot of an unchanged source has
+        // no packs to wait for, so its manifest would otherwise be sent too early.
         let has_packs = self.is_ready && self.has_signed(snapshot);
         if snapshot.commit != Commit::Done || self.is_unavailable || !has_before || !has_packs {
             return None;

@@ -1,4 +1,5 @@
-//! The agent's own check of residency: it uploads only to depots that its copy of the source's policy allows.
+//! The agent's own residency check. The agent keeps a copy of each source's residency policy, and uploads only to
+//! depots that the copy allows.
 
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -13,7 +14,7 @@ pub enum ResidencyError {
     /// The agent's copy of the policy can't be read.
     #[error(transparent)]
     Unreadable(#[from] PolicyUnreadable),
-    /// The policy refuses all depots of the route.
+    /// The residency policy forbids every depot that the coordinator has assigned.
     #[error("the coordinator assigns only depots that the agent refuses: {0}")]
     Refused(String),
 }
@@ -28,7 +29,8 @@ impl ResidencyError {
     }
 }
 
-/// Stores the route's policy, removes the depots that it refuses, and reports the result to the coordinator.
+/// Stores the residency policy that came with `route`, and removes from `route` the depots that the policy forbids.
+/// Reports the result to the coordinator.
 pub async fn check_route(
     policies: &PolicyStore,
     client: &mut impl CoordinatorClient,

@@ -39,9 +39,10 @@ pub(super) struct UploadSession {
     pub(super) known_committed: u64,
     /// When each depot last responded or accepted bytes.
     pub(super) heard: BTreeMap<DepotId, MonotonicTime>,
-    /// Since when some depots have lagged behind another.
+    /// When some depot began to lag behind another depot; `None` while no depot lags.
     pub(super) waiting_since: Option<MonotonicTime>,
-    /// The spool's count of removed stray packs when this session began.
+    /// The spool's `strays_removed` counter when this session began. A change means that the packs of a failed backup
+    /// have since been deleted.
     pub(super) strays_removed: u64,
     /// Whether a depot has refused the rest of this upload.
     pub(super) is_refused: bool,

@@ -23,7 +23,7 @@ impl Speed {
         self.0.push_back((now, sent));
     }
 
-    /// The total in the newest sample.
+    /// The total number of bytes sent, as of the newest sample.
     pub(super) fn last(&self) -> u64 {
         self.0.back().map_or(0, |(_, sent)| *sent)
     }

@@ -37,7 +37,8 @@ impl Contents for SpoolReader {
         match object {
             Object::Pack(pack) => {
                 if let Some(pace) = &self.pace {
-                    // Wait in small steps, because the limiter lets the first request pass at once, whatever its size.
+                    // Ask the rate limiter for a few bytes at a time, because it lets the first request pass at once,
+                    // whatever its size.
                     let step = usize::try_from(pace.step()).unwrap_or(usize::MAX);
                     (0..len).step_by(step).for_each(|sent| pace.wait_for((len - sent).min(step) as u64));
                 }

@@ -77,7 +77,8 @@ pub(crate) async fn start() -> Etcd {
     let children = children.collect();
     let deadline = SystemClock.monotonic().plus(Duration::from_secs(30));
     let mut channels = Vec::new();
-    // The leader responds fastest, and the Strongroom clients also connect to the leader.
+    // Connect to etcd's leader for a fair comparison: the leader responds fastest, and the Strongroom clients also
+    // connect to their leader.
     let leader = leader(&ports, deadline).await;
     for _ in 0..CONNECTIONS {
         channels.push(connect(leader).await.expect("etcd answers"));

@@ -1,5 +1,6 @@
-//! The audit log is append-only: every tree head that a member has had, and that a checkpoint could therefore sign, is
-//! the head of a prefix of the final log (RFC 6962, section 2.1.2; C2SP `tlog-checkpoint`).
+//! The audit log is append-only. Every Merkle tree head (size and root) that a member has ever had must match a prefix
+//! of the final log, because an audit checkpoint could have signed that head (RFC 6962, section 2.1.2; C2SP
+//! `tlog-checkpoint`).
 
 use std::collections::BTreeMap;
 
@@ -11,15 +12,16 @@ use strongroom_core::audit::{Frontier, TreeHead, leaf_hash};
 
 use super::InvariantViolation;
 
-/// Number of entries between samples of a member's tree head. A sample costs as much as applying several entries.
+/// The number of Raft log entries between samples of a member's audit log size and root. A sample costs as much as
+/// applying several entries.
 const SAMPLE_INTERVAL: u64 = 16;
-/// Number of events read per page.
+/// Number of audit events read per page.
 const EVENTS_PER_PAGE: usize = 4_096;
 
 #[derive(Default)]
 pub(super) struct Audit {
     heads: BTreeMap<u64, TreeHead>,
-    /// The log index at which each host was last sampled.
+    /// The Raft log index at which each host's audit log root was last sampled.
     last_sampled: BTreeMap<usize, LogIndex>,
 }
 
@@ -39,7 +41,8 @@ impl Audit {
         }
     }
 
-    /// Rebuilds the tree and compares it with every sampled head.
+    /// Rebuilds the audit log's Merkle tree from the final events, and compares it with every root that was sampled
+    /// during the run.
     pub(super) fn check_final(&self, rows: &Rows) -> Result<(), InvariantViolation> {
         let differing = self.differing(rows).map_err(|error| InvariantViolation::new("audit", format!("{error:?}")))?;
         match differing {

@@ -1,11 +1,11 @@
-//! An entry acknowledged under the commit rule *across regions* is stored in two regions, provided that disks honour
-//! fsync (`coordinator/src/state/cluster/rules.rs`).
+//! A Raft log entry acknowledged under the commit rule *across regions* is stored in two regions, provided that disks
+//! honour fsync (`coordinator/src/state/cluster/rules.rs`).
 //!
 //! Only entries after the last change of membership or rules are checked, because earlier ones may have been committed
 //! under the previous settings. The check uses the rule that is in the leader's state at the time of the response. A
-//! command that disables the rule exempts the entries queued before it only once it is itself committed and applied; a
-//! pending, lost or rejected command exempts nothing. Each half of a joint configuration is checked separately, since
-//! it votes separately.
+//! command that disables the rule also exempts earlier queued entries from the check, but only once that command is
+//! committed and applied. A pending, lost or rejected command exempts nothing. Each half of a joint configuration is
+//! checked separately, since it votes separately.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,13 +21,15 @@ use super::InvariantViolation;
 pub(super) struct CrossRegion {
     /// The region of each member. Empty in a run without regions.
     member_regions: BTreeMap<MemberId, usize>,
-    /// The members observed to hold each entry.
+    /// The members observed to hold each Raft log entry.
     held: BTreeMap<Position, BTreeSet<MemberId>>,
-    /// The last entry inspected on each member.
+    /// The last Raft log entry that this checker has inspected on each member.
     last_inspected: BTreeMap<MemberId, Position>,
-    /// Each member's compaction index. All entries up to that index are in the member's state.
+    /// The index up to which each member has compacted its Raft log. The member has applied all entries up to that
+    /// index to its state.
     compaction_indexes: BTreeMap<MemberId, LogIndex>,
-    /// Each leader's commit settings, and its last log index when they took effect.
+    /// Each leader's term, membership and commit rule, with the leader's last Raft log index at the time when those
+    /// settings took effect.
     leaders: BTreeMap<MemberId, CommitSettings>,
 }
 
@@ -83,7 +85,8 @@ impl CrossRegion {
         }
     }
 
-    /// Checks an entry that a leader has acknowledged as applied.
+    /// Checks that a Raft log entry that a leader has acknowledged is stored in two regions, if the commit rule
+    /// requires that.
     pub(super) fn acknowledged(&self, member: &Member, at: Position) -> Result<(), InvariantViolation> {
         let Some(settings) = self.leaders.get(&member.identity().member) else { return Ok(()) };
         if settings.rule.rule != CommitRule::AcrossRegions || at.index <= settings.since {

@@ -1,6 +1,6 @@
 //! Members at the same log index have the same state digest (an incremental set hash, as in Bellare and Micciancio, "A
 //! New Paradigm for Collision-Free Hashing", 1997). At the end of a run, each member's incrementally maintained digest
-//! equals the digest recomputed from its rows.
+//! equals the digest recomputed from its state rows.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use strongroom_coordinator::state::StateDigest;
 
 use super::InvariantViolation;
 
-/// Number of rows hashed per batch.
+/// Number of state rows hashed per batch.
 const ROWS_PER_BATCH: usize = 4_096;
 
 #[derive(Default)]
@@ -29,7 +29,8 @@ impl Digests {
         Err(InvariantViolation::new("digests", format!("host {host} has {digest} at {index}, others {first}")))
     }
 
-    /// Recomputes the digest from all rows and compares it with the maintained digest.
+    /// Recomputes a member's state digest from all state rows, and compares it with the digest that the member
+    /// maintains incrementally.
     pub(super) fn check_final(host: usize, member: &Member) -> Result<(), InvariantViolation> {
         let (kept, rows) = (member.machine().digest(), member.machine().rows());
         match rows.count_digest(ROWS_PER_BATCH) {

@@ -10,7 +10,7 @@ use strongroom_core::audit::AuditEvent;
 
 use super::InvariantViolation;
 
-/// Number of events read per page.
+/// Number of audit events read per page.
 const EVENTS_PER_PAGE: usize = 4_096;
 
 /// The clients' writes, keyed by command digest. Every write is distinct.
@@ -34,7 +34,7 @@ impl Effects {
         self.refused.insert(value);
     }
 
-    /// Compares the writes with the audit log of a member that has applied every entry.
+    /// Compares the clients' writes with a member's audit log. The member must have applied every Raft log entry.
     pub(crate) fn check_final(&self, member: &Member) -> Result<(), InvariantViolation> {
         let broken = |seen| InvariantViolation::new("effects", seen);
         let mut missing = self.acknowledged.clone();

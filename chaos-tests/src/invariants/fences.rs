@@ -1,5 +1,5 @@
-//! A fenced writer never commits: once an epoch has been reported to any client, a head from an earlier epoch is
-//! accepted only if it was already in flight (Kleppmann, "How to do distributed locking", 2016).
+//! A fenced writer never commits: once an upload epoch has been reported to any client, a manifest head from an earlier
+//! epoch is accepted only if it was already in flight (Kleppmann, "How to do distributed locking", 2016).
 
 use std::collections::BTreeMap;
 
@@ -8,28 +8,29 @@ use strongroom_core::id::SourceId;
 
 use super::InvariantViolation;
 
-/// Number of most recent heads checked at the end of a run.
+/// How many of the newest manifest heads are checked at the end of a simulation run.
 const HEADS: usize = 1_000;
 
 #[derive(Default)]
 pub(crate) struct Fences {
     newest: u64,
-    /// The epoch of each committed head, by sequence number.
+    /// The upload epoch under which each manifest head was committed, by sequence number.
     heads: BTreeMap<u64, u64>,
 }
 
 impl Fences {
-    /// The newest epoch reported to any client.
+    /// The newest upload epoch reported to any client.
     pub(crate) const fn newest(&self) -> u64 {
         self.newest
     }
 
-    /// Records that a new epoch was reported to a client.
+    /// Records that a new upload epoch was reported to a client.
     pub(crate) fn opened(&mut self, epoch: u64) {
         self.newest = self.newest.max(epoch);
     }
 
-    /// Records an acknowledged commit. `newest` is the value of [`Self::newest`] when the head was first sent.
+    /// Records that a manifest head was committed under the upload epoch `epoch`. `newest` is the value that
+    /// [`Self::newest`] had when the client first sent the head.
     pub(crate) fn committed(&mut self, sequence: u64, epoch: u64, newest: u64) -> Result<(), InvariantViolation> {
         if epoch < newest {
             let seen = format!("head {sequence} came under epoch {epoch}, and {newest} had begun before it was sent");

@@ -1,5 +1,5 @@
-//! Leadership is stable: under any faults, a leader term lasts a minimum time before a transfer to a preferred region,
-//! and few transfers occur after the faults end (`coordinator/src/member/preference.rs`).
+//! Leadership is stable: under any faults, a leader term lasts a minimum time before leadership is transferred to a
+//! preferred region, and few transfers occur after the faults end (`coordinator/src/member/preference.rs`).
 
 use std::collections::BTreeMap;
 
@@ -9,22 +9,23 @@ use strongroom_coordinator::raft::Role;
 
 use super::InvariantViolation;
 
-/// Maximum number of transfers after the faults end: one for each region preferred over the leader's, because a more
-/// preferred region may be the last to recover.
+/// The maximum number of leadership transfers after the faults end. It allows one transfer for each region that ranks
+/// above the leader's region, because the most preferred region may be the last to recover.
 const TRANSFERS_AFTER_FAULTS_MAX: u32 = 3;
 
 #[derive(Default)]
 pub(super) struct HandOvers {
-    /// The number of transfers, by member and boot number.
+    /// The number of leadership transfers, by member and boot number.
     seen: BTreeMap<(MemberId, u64), u64>,
-    /// The time at which each leader term began or last attempted a transfer.
+    /// For each leader term, when the term began or its leader last tried to transfer leadership.
     term_starts: BTreeMap<Term, u64>,
-    /// The number of transfers since the faults ended.
+    /// The number of leadership transfers since the faults ended.
     transfers_after_faults: u32,
 }
 
 impl HandOvers {
-    /// Checks a member at time `now`. `least` is the minimum length of a leader term before a transfer.
+    /// Checks a member's leadership transfers at time `now`. `least` is the minimum length of a leader term before a
+    /// transfer.
     pub(super) fn observe(
         &mut self,
         member: &Member,

@@ -8,14 +8,14 @@ use strongroom_coordinator::member::Member;
 
 use super::InvariantViolation;
 
-/// Number of entries that are compared again after a log's tail was overwritten.
+/// How many entries are checked again after the tail of a member's Raft log was overwritten.
 const COMPARED_AGAIN: u64 = 256;
 
 #[derive(Default)]
 pub(super) struct Logs {
-    /// The content digest and the preceding term seen at each position.
+    /// For each Raft log position, the digest of the entry seen there, and the term of the entry before it.
     entries: BTreeMap<Position, ([u8; 32], Option<Term>)>,
-    /// The last entry of each host's log that was compared.
+    /// The position up to which each host's Raft log has been compared with the other logs.
     compared: BTreeMap<usize, Position>,
 }
 

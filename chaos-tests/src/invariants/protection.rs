@@ -30,7 +30,7 @@ impl Protection {
         self.snapshots.insert(snapshot, (packs, is_protected));
     }
 
-    /// Records an acknowledged receipt registration.
+    /// Records that the coordinator has accepted a depot's receipt for `packs`.
     pub(crate) fn receipted(&mut self, packs: &[PackId], depot: DepotId) {
         for pack in packs {
             self.receipts.entry(*pack).or_default().insert(depot);
@@ -79,8 +79,9 @@ impl Protection {
     }
 }
 
-/// Whether a snapshot has stopped waiting for protection. After a policy change, a snapshot stays merely captured
-/// and does not become protected if a later snapshot has dropped packs.
+/// Whether the coordinator has stopped waiting for a snapshot to become protected. After a policy change, the
+/// coordinator gives up on an unprotected snapshot if a later full snapshot has replaced its packs. That snapshot stays
+/// merely captured.
 fn has_stopped_waiting(rows: &Rows, row: SnapshotRow) -> Result<bool, Unreadable> {
     let place = (row.source, row.facts.sequence);
     let is_followed = rows.get::<Heads>(&row.source)?.is_some_and(|head| head.last_drop > row.facts.sequence);

@@ -1,4 +1,4 @@
-//! Cluster time never decreases along the log, even when the leader changes.
+//! Cluster time never decreases along the Raft log, even when the leader changes.
 
 use std::collections::BTreeMap;
 

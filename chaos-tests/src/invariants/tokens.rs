@@ -1,4 +1,4 @@
-//! A join token is used once: it admits one identity, which is the one that the cluster records.
+//! A join token admits only one identity, and the cluster records that same identity as the token's user.
 
 use std::collections::BTreeMap;
 

@@ -25,13 +25,14 @@ mod shrink;
 mod tests;
 mod timeline;
 
-/// The unit of search work: one candidate examined, or one comparison in the memo table.
+/// The unit of work in the linearizability search: trying one candidate operation, or making one comparison in the
+/// table of visited nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Steps(pub u64);
 
 impl Steps {
-    /// The default budget: about 20 times what 2,000 operations on one object need with six in flight and 1% lost. It
-    /// limits memory to a few hundred megabytes.
+    /// The default step budget for one key. It is about 20 times what a history of 2,000 operations needs when six are
+    /// in flight at a time and 1% get no response. It limits memory to a few hundred megabytes.
     pub const PER_KEY: Self = Self(2_000_000);
 }
 
@@ -39,18 +40,18 @@ impl Steps {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a history that nobody looks at proves nothing"]
 pub enum Verdict<K> {
-    /// For every key, some order explains all responses.
+    /// For every key, some sequential order of the operations produces all recorded responses.
     Linearizable {
-        /// The total number of steps over all keys.
+        /// The total number of search steps over all keys.
         steps: Steps,
     },
-    /// For one key, no order explains the responses.
+    /// For one key, no sequential order of the operations produces the recorded responses.
     Violation {
-        /// The key.
+        /// The key whose operations are not linearizable.
         key: K,
         /// The number of operations in the shrunk counterexample.
         operations: usize,
-        /// A human-readable timeline of those operations.
+        /// A human-readable timeline of the operations in the counterexample.
         timeline: String,
     },
     /// The step budget was exhausted before a result was found.
@@ -84,7 +85,8 @@ impl<K: fmt::Display> fmt::Display for Verdict<K> {
 /// The operations on one key, in invocation order.
 type Calls<'a, S> = Vec<Call<'a, <S as Spec>::Input, <S as Spec>::Output>>;
 
-/// Checks a history. `per_key` limits the search for each key and, separately, the shrinking of a violation.
+/// Checks a history for linearizability. `per_key` is the step budget of each key's search. Shrinking a counterexample
+/// gets a separate budget of the same size.
 pub fn check<S: Spec>(spec: &S, history: &History<S::Input, S::Output>, per_key: Steps) -> Verdict<S::Key> {
     let mut steps = 0;
     let mut unknown = None;

@@ -5,15 +5,15 @@
 //! make an operation appear longer than it was, which never causes a false violation.
 //!
 //! Invariants: a client has at most one operation in flight, an operation ends at most once, and timestamps never
-//! decrease. An operation still in flight when the history is finished is indeterminate, like a lost one. An operation
-//! that was definitely rejected is recorded as answered, with an output that the specification treats as having no
-//! effect.
+//! decrease. An operation still in flight when the history is finished has an unknown outcome, like an operation whose
+//! client stopped waiting. An operation that was definitely rejected is recorded as answered, with an output that the
+//! specification treats as having no effect.
 
 use std::collections::BTreeMap;
 
 use thiserror::Error;
 
-/// Maximum number of operations in a history. A search needs a few hundred bytes per operation.
+/// Maximum number of operations in a history. The linearizability search needs a few hundred bytes per operation.
 pub const OPERATIONS_MAX: usize = 1_000_000;
 
 /// Identifies a client, which issues its operations sequentially.
@@ -47,7 +47,7 @@ pub enum Outcome<O> {
         /// The response.
         output: O,
     },
-    /// The operation may take effect at any time after its invocation, or never.
+    /// The client received no response. The operation may take effect at any time after its invocation, or never.
     Indeterminate,
 }
 
@@ -157,7 +157,8 @@ impl<I, O> Recorder<I, O> {
         Ok(())
     }
 
-    /// Records that the client has stopped waiting. It may invoke another operation; a late response is rejected.
+    /// Records that the client has stopped waiting for the response to `operation`. The client may then invoke another
+    /// operation, and the recorder rejects a late response.
     pub fn lost(&mut self, operation: OperationId, at: RunTime) -> Result<(), HistoryError> {
         let client = self.client_of(operation)?;
         self.event(at)?;

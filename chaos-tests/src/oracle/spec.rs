@@ -33,10 +33,10 @@ pub trait Spec {
     /// Returns the key of the object that `input` operates on.
     fn key(&self, input: &Self::Input) -> Self::Key;
 
-    /// Returns the initial state of an object, given all the responses that the search must explain.
+    /// Returns the initial state of an object. `answers` holds all recorded responses for that object.
     ///
-    /// The state may include lookahead information from the responses, so that [`Spec::step`] can immediately reject a
-    /// step that leads to no valid order. The lookahead must not cause any other step to be rejected.
+    /// The state may carry information from those responses, so that [`Spec::step`] can reject early a step that can't
+    /// be part of any valid linearization. That information must not cause any other step to be rejected.
     fn initial(&self, key: &Self::Key, answers: &[&Self::Output]) -> Self::State;
 
     /// Returns the state after `input` produced `output`, or `None` if a correct object can't give that response.
@@ -50,7 +50,7 @@ pub trait Spec {
     /// Omitting such an operation never makes a linearizable history non-linearizable.
     fn is_read(&self, input: &Self::Input, output: Option<&Self::Output>) -> bool;
 
-    /// Whether the effect of `input`, whose response was lost, is invisible to all operations on the same key.
+    /// For a request whose response was lost, whether no operation on the same key can have observed its effect.
     ///
     /// The search leaves such an operation out, as if it had never taken effect.
     fn is_unobserved(&self, _input: &Self::Input, _all: &[(&Self::Input, Option<&Self::Output>)]) -> bool {

@@ -29,13 +29,15 @@ pub use self::OperationCounters as Tally;
 
 /// Number of concurrent clients.
 const CLIENTS: u32 = 6;
-/// Number of registers. It is small so that the clients contend.
+/// The number of registers (single-value objects) that the clients read and write. It is small so that the clients
+/// contend.
 const OBJECTS: u64 = 3;
 /// Request timeout during faults. It is short enough that some writes end with an unknown outcome.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// Maximum pause between a client's requests.
 const PAUSE_MS_MAX: u64 = 12;
-/// The base in which values are encoded. Each of the two digits uses half of all two-letter country codes.
+/// The numeric base for storing a test value as two digits, each written as a two-letter country code. Each digit
+/// position uses half of the 26 × 26 codes.
 const BASE: u64 = 13 * 26;
 
 /// A workload failure, which can't be distinguished from a bug in the cluster.
@@ -133,14 +135,15 @@ impl SharedHistory {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the run time. Call this while holding the lock, so that timestamps follow the recording order.
+    /// Returns the time since the workload started. Call this while holding the `state` lock, so that timestamps follow
+    /// the order in which events are recorded.
     fn now(&self) -> RunTime {
         let passed = SystemClock.monotonic().since(self.start);
         RunTime(u64::try_from(passed.as_micros()).unwrap_or(u64::MAX))
     }
 }
 
-/// One client.
+/// A test client that reads and writes values, and records its operations in the shared history.
 struct RegisterClient {
     id: ClientId,
     client: Client<LinkDialer>,
@@ -234,7 +237,8 @@ fn name(object: u64) -> String {
     format!("object-{object}")
 }
 
-/// Encodes a value as two digits, each a country code whose first letter also gives the digit's position.
+/// Encodes a value as two digits in base `BASE`, each written as a country code. The low digit's code starts with A to
+/// M, and the high digit's with N to Z.
 fn codes(value: u64) -> Vec<String> {
     let code = |place: u64, digit: u64| {
         let letter = |number: u64| char::from(b'A' + u8::try_from(number % 26).unwrap_or_default());

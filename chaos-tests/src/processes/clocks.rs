@@ -14,9 +14,10 @@ use super::wait::{pass, until};
 /// The messages that a member logs when it detects a wrong wall clock and when the clock is correct again.
 const WRONG: &str = "this machine's clock is wrong";
 const RIGHT: &str = "this machine's clock is right again";
-/// Writes that must be acknowledged after each step.
+/// The number of client writes that must be acknowledged after each step of the scenario.
 const WRITTEN_MIN: u64 = 20;
-/// Longer than a member waits for its peers' times before it falls back to its own wall clock.
+/// A delay long enough for a member to stop waiting for its peers' clock readings, and to fall back to its own wall
+/// clock.
 const LONGER_THAN_CLOCK_FALLBACK: Duration = Duration::from_secs(12);
 
 /// Runs the scenario on a bootstrapped cluster.

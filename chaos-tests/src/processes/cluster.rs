@@ -1,4 +1,5 @@
-//! A cluster of processes: the members' directories, the links between them, and the operator's actions.
+//! A cluster of processes: the members' directories, the TCP proxies (links) between the members, and the operator's
+//! actions.
 //!
 //! A slot is the address reserved for one member, with links to and from all other slots. The slots of all possible
 //! members are allocated at the start. A member that joins later is therefore reached in the same way as the first.
@@ -29,7 +30,8 @@ use super::program::{self, Process, ProgramError};
 use super::wait::{WaitTimeout, until};
 use super::wall_clock::WallClock;
 
-/// Number of member slots, which limits how many members can ever join in one run.
+/// The number of member addresses (slots) that are reserved at the start. It limits how many members can ever join in
+/// one test run.
 pub const PLACES: usize = 8;
 /// The cluster's only region.
 pub const REGION: &str = "here";
@@ -39,7 +41,7 @@ pub const PATIENCE: Duration = Duration::from_mins(1);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for one attempt to transfer leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Lifetime of join tokens. A run takes only a few minutes.
+/// Lifetime of join tokens. A test run takes only a few minutes.
 const TOKEN_LIFE_MS: u64 = 50 * 60 * 1_000;
 
 /// A failure in managing the cluster, as opposed to a failure of the property under test.
@@ -69,18 +71,18 @@ pub enum ClusterError {
     /// A member exited unexpectedly.
     #[error("member {place} ended by itself with {status}")]
     Ended {
-        /// The member's slot.
+        /// The member's index in the test cluster.
         place: usize,
         /// The exit status.
         status: std::process::ExitStatus,
     },
-    /// A member whose disk was lost did not refuse to start.
+    /// A member restarted after losing its disk, although it should have refused to start.
     #[error("member {place} runs again, and its disk was lost")]
     Revived {
-        /// The member's slot.
+        /// The member's index in the test cluster.
         place: usize,
     },
-    /// No slot is left for another member.
+    /// All addresses reserved for members have been used, so no further member can join.
     #[error("there is no place left")]
     Full,
 }
@@ -91,7 +93,7 @@ impl From<io::Error> for ClusterError {
     }
 }
 
-/// A slot for a current, former or future member.
+/// The directory, address and process of a current, former or future member.
 struct Slot {
     folder: PathBuf,
     log: PathBuf,
@@ -112,12 +114,13 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Bootstraps a one-member cluster under `root`. Its members communicate through links that can be cut.
+    /// Bootstraps a one-member cluster under `root`. Its members communicate through TCP proxies that can be cut.
     pub async fn found(root: PathBuf) -> Result<Self, ClusterError> {
         Self::begin(root, true).await
     }
 
-    /// Bootstraps a cluster without links. Its members connect directly, as on real hosts, which suits benchmarks.
+    /// Bootstraps a cluster without the TCP proxies that simulate network faults. Its members connect directly, as on
+    /// real hosts, which suits benchmarks.
     pub async fn found_directly(root: PathBuf) -> Result<Self, ClusterError> {
         Self::begin(root, false).await
     }
@@ -200,7 +203,7 @@ impl Cluster {
         let change = Change::Remove(RemoveMember { member: member.clone() });
         let mut client = Client::new(self.operator()?, self.addresses(), new_session()?);
         match client.change(change, PATIENCE).await {
-            // The member list below shows whether the removal took effect.
+            // An unknown outcome is acceptable, because the member list is polled below until the member is gone.
             Ok(_) | Err(AskError::Unknown { .. }) => {}
             Err(error) => return Err(error.into()),
         }
@@ -275,7 +278,7 @@ impl Cluster {
         Ok(std::fs::read_to_string(&self.place(number)?.log)?.matches(sentence).count())
     }
 
-    /// Starts the member in a slot.
+    /// Starts the process of the member with index `number`.
     pub fn start(&mut self, number: usize) -> Result<(), ClusterError> {
         let place = self.place_mut(number)?;
         place.process = Some(Process::start(&place.folder, &place.log, place.wall_clock.clone())?);
@@ -316,24 +319,24 @@ impl Cluster {
         }
     }
 
-    /// Restores all links.
+    /// Restores all network links that were cut, both between members and from clients.
     pub fn mend(&self) {
         let client_links = self.slots.iter().filter_map(|place| place.client_link.as_ref());
         self.links.values().chain(client_links).for_each(|link| link.set(true));
     }
 
-    /// Returns the slots of the current members.
+    /// Returns the slot numbers of the current members.
     pub fn members(&self) -> Vec<usize> {
         (0..PLACES).filter(|number| self.member(*number).is_some()).collect()
     }
 
-    /// Returns the slots of the members that are not paused.
+    /// Returns the slot numbers of the members that are not paused.
     pub fn moving(&self) -> Vec<usize> {
         let is_paused = |number: &usize| self.slots.get(*number).is_some_and(|place| place.is_paused);
         self.members().into_iter().filter(|number| !is_paused(number)).collect()
     }
 
-    /// Returns the slot of the leader, if a member reports itself as leader.
+    /// Returns the slot number of the leader, if a member reports itself as leader.
     pub async fn leader(&self) -> Option<usize> {
         let leader = self.leader_status().await?.member;
         (0..PLACES).find(|number| self.member(*number).as_ref() == Some(&leader))
@@ -447,7 +450,8 @@ impl Cluster {
         Ok(token.to_text().to_string())
     }
 
-    /// Installs an issuer on a member, so that new members can join after all other issuers are gone.
+    /// Installs an issuer certificate on a member, so that new members can still join after all other members with an
+    /// issuer are gone.
     fn install_issuer(&self, folder: &str) -> Result<(), ClusterError> {
         let path = |name: &str| self.root.join(name).to_string_lossy().into_owned();
         let (request, certificate, key) = (path("request.pem"), path("issuer.pem"), path(home::ROOT_KEY));
@@ -458,7 +462,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Configures a member to reach its peers through its outgoing links.
+    /// Configures a member to reach its peers through the test's TCP proxies, so that its connections can be cut.
     fn route(&self, number: usize) -> Result<(), ClusterError> {
         let home = Home::open(&self.place(number)?.folder)?;
         let mut settings = home::settings(&home)?;

@@ -1,7 +1,7 @@
-//! Routes client connections through links that can be cut.
+//! Routes client connections through TCP proxies that a test can cut.
 //!
-//! Every dialled address is mapped to its link. A redirect to the leader contains the leader's real address, and a
-//! client that dialled it directly would bypass the cuts.
+//! Every dialled address is mapped to its proxy. A redirect to the leader contains the leader's real address, and a
+//! client that dialled that address directly would bypass the simulated partition.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use tonic::transport::Channel;
 #[doc(hidden)]
 pub use self::LinkDialer as Doorway;
 
-/// A dialler that connects to members through their client links.
+/// A dialler that connects clients to members through TCP proxies that a test can cut.
 pub struct LinkDialer {
     transport: Transport,
     doors: BTreeMap<String, String>,
 }
 
 impl LinkDialer {
-    /// Creates a dialler. `doors` maps member addresses to link addresses; other addresses are dialled directly.
+    /// Creates a dialler. `doors` maps member addresses to proxy addresses; other addresses are dialled directly.
     pub const fn new(transport: Transport, doors: BTreeMap<String, String>) -> Self {
         Self { transport, doors }
     }

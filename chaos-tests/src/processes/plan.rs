@@ -24,7 +24,8 @@ pub use self::{FaultCategory as Theme, FaultTarget as Whom, InjectionCounts as H
 pub enum FaultCategory {
     /// Members are killed and restarted, or paused.
     Processes,
-    /// Links are cut: all links of one member, one direction only, or only those between two members.
+    /// Network links are cut: all links of one member, a member's links in one direction, or the links between two
+    /// members.
     Links,
     /// A short run: the leader is killed, the next leader is partitioned off, and another member is killed.
     KillsAndPartition,
@@ -90,7 +91,7 @@ impl Fault {
 /// Injection counts for one kind of fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InjectionCounts {
-    /// All injections.
+    /// How many times this kind of fault was injected.
     pub all: u64,
     /// Injections that hit the current leader.
     pub leader: u64,
@@ -164,7 +165,7 @@ pub fn draw(theme: FaultCategory, seed: u64) -> Vec<Step> {
             let faults = [Fault::Add, Fault::Add, Fault::Remove(FaultTarget::Leader), replaced];
             faults.into_iter().map(|fault| step(fault, rng.between(100, 1_000))).collect()
         }
-        // Add a member first: with the first leader paused, losing two more of five would leave no quorum.
+        // Add a member first. One of the five members stays paused, so losing two more would leave no quorum.
         FaultCategory::All => {
             let mut left = all_kinds(&mut rng);
             let mut steps = vec![step(Fault::Add, rng.between(100, 2_500))];
@@ -198,7 +199,8 @@ fn all_kinds(rng: &mut SeededRng) -> Vec<Fault> {
     ]
 }
 
-/// Runs a plan under load on three members or, in [`FaultCategory::All`], on four members plus the paused one.
+/// Runs a fault plan while clients send requests. The cluster starts with three members. In [`FaultCategory::All`] it
+/// starts with five, and the first leader is paused.
 pub async fn carry_out(cluster: &mut Cluster, theme: FaultCategory, seed: u64) -> Result<RunReport, PlanError> {
     let (members, is_mixed) = if theme == FaultCategory::All { (5, true) } else { (3, false) };
     while cluster.members().len() < members {
@@ -226,7 +228,7 @@ pub async fn carry_out(cluster: &mut Cluster, theme: FaultCategory, seed: u64) -
     Ok(RunReport { tally, struck })
 }
 
-/// Pauses the leader. Returns its slot and the time at which to resume it.
+/// Pauses the leader's process. Returns the leader's slot number and the time at which to resume the process.
 async fn pause_leader(
     cluster: &mut Cluster,
     struck: &mut BTreeMap<&'static str, InjectionCounts>,
@@ -309,7 +311,8 @@ async fn inject(
     Ok(())
 }
 
-/// Resolves a target to the slot of a member that is not paused, and counts the injection.
+/// Chooses the unpaused member that a fault will hit, and returns that member's slot number. Counts the fault in
+/// `struck`.
 async fn find(
     cluster: &Cluster,
     whom: FaultTarget,
@@ -329,7 +332,7 @@ async fn find(
     Ok(number)
 }
 
-/// Selects one of `places` by the target's number.
+/// Selects a member from `places`, using the number in `whom` as an index modulo the length.
 fn pick(places: &[usize], whom: FaultTarget) -> usize {
     let FaultTarget::Number(number) = whom else { return places.first().copied().unwrap_or_default() };
     let at = usize::try_from(number).unwrap_or_default() % places.len().max(1);

@@ -37,7 +37,7 @@ struct Shared {
     domain: Arc<Domain>,
     coordinator: Arc<StubCoordinator>,
     log: Arc<EventLog>,
-    /// The heads of the snapshots that the spool has accepted, in sequence order.
+    /// The manifest head hashes of the snapshots that the spool has accepted, in sequence order.
     taken: Mutex<Vec<HeadHash>>,
     is_finishing: AtomicBool,
 }
@@ -81,7 +81,7 @@ impl AgentHost {
         self.state().process.is_some()
     }
 
-    /// Returns the heads of the snapshots taken, starting at sequence number 1.
+    /// Returns the manifest head hashes of the snapshots taken, starting at sequence number 1.
     pub(super) fn taken(&self) -> Vec<HeadHash> {
         self.shared.taken.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -164,7 +164,8 @@ impl Shared {
             let what = format!("the spool had taken snapshot {sequence}, and takes another one in its place");
             self.log.record_violation(InvariantViolation::new("what the spool has taken stays", what));
         }
-        // Fill any gap with zero hashes: a manifest whose write was not confirmed may have survived a restart.
+        // Record a zero hash for any skipped sequence number. A manifest can survive a restart although its write was
+        // never confirmed, and its hash is then missing from `taken`.
         taken.resize(place, HeadHash([0; 32]));
         if let Some(last) = taken.last_mut() {
             *last = head;

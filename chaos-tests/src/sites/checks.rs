@@ -15,7 +15,7 @@ use crate::invariants::InvariantViolation;
 const PACKS_MAX: usize = 10_000;
 
 impl Site {
-    /// Checks that every pack that a depot has signed for is intact on its disk, even after a crash.
+    /// Checks that a depot's disk holds an intact copy of every pack that the depot has signed for, even after a crash.
     pub(super) fn require_signed_packs_intact(&self, depot: &DepotHost) -> Result<(), InvariantViolation> {
         if !depot.has_first_disk() {
             return Ok(());

@@ -158,7 +158,7 @@ impl DepotHost {
         Ok(())
     }
 
-    /// Adds a task to the process, if it runs.
+    /// Spawns a task in the simulated depot process. Does nothing if that process is not running.
     pub(super) fn spawn<F: Future<Output = ()> + Send + 'static>(&self, task: impl FnOnce(Arc<Server>) -> F) {
         if let Some(process) = &mut self.state().process {
             process.tasks.spawn(task(Arc::clone(&process.server)));

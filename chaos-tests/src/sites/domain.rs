@@ -44,11 +44,12 @@ pub(super) struct Domain {
     pub(super) body_bytes: u64,
 }
 
-/// The signing key and base with which an agent continues a source's history.
+/// What an agent needs to continue a source's history: a signing key and, after a takeover, the manifest head to
+/// continue from.
 #[derive(Clone, Copy)]
 pub(super) struct Author<'a> {
     pub(super) signing: &'a SigningKey,
-    /// The head at which the agent took over from another agent.
+    /// The hash of the source's newest manifest head when this agent took over from another agent.
     pub(super) base: Option<HeadHash>,
 }
 

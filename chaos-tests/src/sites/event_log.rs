@@ -1,4 +1,4 @@
-//! The event trace of a run, and its first invariant violation.
+//! The event trace of a simulation run, and the run's first invariant violation.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,7 +12,8 @@ use crate::invariants::InvariantViolation;
 /// The wall-clock time at the start of a run, in microseconds.
 const WALL_AT_START: i64 = 1_790_000_000_000_000;
 
-/// The trace of a run. It also serves as the clock of all hosts, although no invariant depends on synchronised clocks.
+/// The event trace of a simulation run. The trace also serves as the clock of all simulated hosts, although no
+/// invariant depends on synchronised clocks.
 pub(super) struct EventLog {
     began: Instant,
     record: Mutex<Record>,

@@ -50,7 +50,8 @@ impl Nemesis {
         Duration::from_millis(self.rng.between(1, most))
     }
 
-    /// Chooses between a kill and a power cut. Returns the treatment of unsynced writes and the fault's name.
+    /// Chooses between a process kill and a power cut. Returns what happens to unsynced disk writes, and the fault's
+    /// name.
     fn crash_kind(&mut self) -> (Unsynced, &'static str) {
         if self.rng.in_a_thousand(500) { (Unsynced::Kept, "kill") } else { (Unsynced::BySeed, "power cut") }
     }
@@ -63,7 +64,7 @@ impl Nemesis {
         Some((usize::try_from(self.rng.below(FAILS_WITHIN)).ok()?, *self.rng.one_of(&faults)?))
     }
 
-    /// Starts the run's persistent fault, if it has one.
+    /// Starts the fault that lasts until the healing phase, if the simulation plan has such a fault.
     pub(super) fn begin(&self, site: &Site) {
         match self.plan.ordeal.zip(site.depots.first()) {
             Some((PersistentFault::SlowDepot, depot)) => site.links.slow_down(depot.id, 1_000),

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use super::depot::DepotHost;
 
-/// The buffer size of a pipe, and the largest block forwarded at once.
+/// The buffer size of a simulated connection's in-memory pipe, and the largest block forwarded at once.
 const BUFFER_BYTES: usize = 64 << 10;
 /// Time after which a stalled connection times out.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -106,7 +106,7 @@ impl DepotConnector for Links {
         let forward = |from, to| forward((from, to), takes, Arc::clone(&link.is_silent));
         let (out, back) = (forward(near.incoming, far.outgoing), forward(far.incoming, near.outgoing));
         forwarders.spawn(async move {
-            // A timeout ends both directions.
+            // A timeout in either direction stops the forwarding in both directions.
             tokio::try_join!(out, back).ok();
         });
         Ok(here)

@@ -6,18 +6,18 @@ use strongroom_platform::mutant::Mutant;
 
 use crate::random::SeededRng;
 
-/// A fault that lasts from the start of a run until the healing phase.
+/// A fault that lasts from the start of a simulation run until the healing phase, in which all faults end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PersistentFault {
     /// The link to the first depot is 1,000 times slower than the others.
     SlowDepot,
     /// The agent can reach neither the coordinator nor any depot.
     NoNetwork,
-    /// The first depot's receipts don't match the key that the agent has for it.
+    /// The agent has the wrong public key for the first depot, so that depot's receipts fail verification.
     FalseReceipts,
 }
 
-/// The topology and fault settings of a run.
+/// The topology and fault settings of a simulation run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// The seed of all randomness in the run.
@@ -65,7 +65,8 @@ impl Plan {
             has_silence: rng.in_a_thousand(600),
             ordeal: None,
         };
-        // With a higher latency, no connection to the slow depot would open in time, so it would just be unreachable.
+        // Keep the base latency low, because the slow depot's link multiplies it. Otherwise every connection attempt
+        // would time out, and the depot would be unreachable rather than slow.
         let slow = Self {
             ordeal: Some(PersistentFault::SlowDepot),
             piece_takes: Duration::from_millis(rng.between(1, 9)),
@@ -87,7 +88,7 @@ impl Plan {
         }
     }
 
-    /// Generates a plan tuned to detect a mutant.
+    /// Generates a plan tuned to detect `mutant`, a deliberately injected bug.
     pub fn against(mutant: Mutant, seed: u64) -> Self {
         let plan = Self::from_seed(seed);
         let often = Self { fault_gap: Duration::from_secs(10), snapshot_gap: Duration::from_secs(30), ..plan };

@@ -38,22 +38,23 @@ use checks::Checker;
 use cluster::Cluster;
 use network::{Network, Region};
 
-/// The time allowed for protection to be restored. An agent waits an hour before it abandons a base snapshot that no
-/// depot has.
+/// The time allowed after faults for snapshots to have all their required copies again. It is long because an agent
+/// waits an hour before abandoning a base snapshot that no depot has.
 const HEALING: Duration = Duration::from_hours(2);
 
-/// The backup policy and timing of a run.
+/// The backup policy and timing of a simulation run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// The seed of all randomness in the run.
     pub seed: u64,
-    /// The required copies, each in its own region.
+    /// The number of copies that the backup policy requires, each in a different region.
     pub copies: u8,
-    /// The countries that the cluster's policy allows. The checks always forbid the US.
+    /// The countries in which the cluster's policy allows data to be stored. The simulation's invariant checks forbid
+    /// the US regardless of this list.
     pub countries: &'static [&'static str],
     /// The number of consecutive outages.
     pub outages: u64,
-    /// The cluster's repair delay, in seconds.
+    /// How long a depot must be down before the cluster replaces its copies, in seconds.
     pub repair_delay_s: u32,
     /// The longest time between two snapshots, in seconds.
     pub snapshot_gap_s: u64,
@@ -86,7 +87,7 @@ impl Plan {
     }
 }
 
-/// The result of a run.
+/// The result of a simulation run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     /// A digest of all events, in order.
@@ -105,10 +106,10 @@ struct Installation {
     network: Arc<Network>,
     cluster: Arc<Cluster>,
     checker: Arc<Checker>,
-    /// In the order of [`Region::ALL`].
+    /// One depot per region, in the order of [`Region::ALL`].
     depots: Vec<Arc<DepotHost>>,
     agents: Vec<Agent>,
-    /// The last sequence number of the operator's session.
+    /// The sequence number of the latest request in the simulated operator's client session.
     requests: u64,
     operations: retention::Operations,
 }
@@ -119,7 +120,7 @@ pub fn run(plan: Plan) -> Result<Report, InvariantViolation> {
 }
 
 impl Drop for Installation {
-    /// Processes refer to each other, so they must be stopped to be freed.
+    /// Stops all simulated processes. They hold references to each other, so they would otherwise never be freed.
     fn drop(&mut self) {
         for region in Region::ALL {
             self.stop(region, Unsynced::Lost);

@@ -1,7 +1,7 @@
-//! A stub coordinator for agents and depots: the real state machine, which is sometimes unavailable.
+//! A stub coordinator for agents and depots. It runs the real state machine, and sometimes simulates being unavailable.
 //!
 //! It translates requests into commands as the members' services do, and checks two invariants: no snapshot is
-//! committed before a depot has signed for its packs, and no incident accuses a healthy depot.
+//! committed before a depot has signed a receipt for the snapshot's packs, and no incident accuses a healthy depot.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -121,7 +121,7 @@ impl StubCoordinator {
         self.state().is_silent = is_silent;
     }
 
-    /// Gives the agent the wrong key for a depot, so that it treats the depot's receipts as forged.
+    /// Gives the agent the wrong key for a depot, so that the agent treats the depot's receipts as forged.
     pub(super) fn use_wrong_key_for(&self, depot: DepotId) {
         self.state().wrong_key_depot = Some(depot);
     }
@@ -201,7 +201,7 @@ impl StubCoordinator {
         self.look(|rows| query::head(rows, &SOURCE)).flatten().map_or(0, |head| head.sequence)
     }
 
-    /// Returns the head with this sequence number, and whether its snapshot is protected.
+    /// Returns the head hash of the snapshot with this sequence number, and whether the snapshot is protected.
     pub(super) fn snapshot_at(&self, sequence: u64) -> Option<(HeadHash, bool)> {
         let found = self.look(|rows| query::snapshots(rows, SOURCE, sequence.checked_add(1), 1))?;
         let (_, row) = found.rows.into_iter().next().filter(|(_, row)| row.facts.sequence == sequence)?;

@@ -1,8 +1,8 @@
-//! Runs work that may abort its process, without aborting the simulation.
+//! Runs code that could abort a real member's process, without aborting the simulation.
 //!
-//! The state store's engine panics on some corrupt files, and on a few it panics again while unwinding, which aborts
-//! the process. Such work therefore runs on its own thread, which is parked forever at the point of the abort. Like a
-//! dead process, it cleans up nothing.
+//! The state store's engine panics on some corrupt files, and on a few such files it panics again while unwinding,
+//! which aborts the process. Code that may read a corrupt file therefore runs on its own thread, which is parked
+//! forever at the point of the abort. Like a dead process, the parked thread cleans up nothing.
 //!
 //! The thread is parked inside the panic hook, so the hook can't be replaced afterwards. The standard test harness
 //! replaces it on exit, so a test must exit the process itself if [`stands_still`] returns true.
@@ -16,7 +16,8 @@ use std::thread;
 
 use strongroom_coordinator::store::{Panic, judge_panic};
 
-/// The type-erased result of the work, or `None` if it would have aborted the process.
+/// The type-erased result of the closure passed to `run_abortable`, or `None` if the closure would have aborted the
+/// process.
 type Outcome = Option<Box<dyn Any + Send>>;
 
 thread_local! {
@@ -43,7 +44,8 @@ pub(super) fn run_abortable<T: Send + 'static>(work: impl FnOnce() -> T + Send +
     done.downcast().ok().map(|done| *done)
 }
 
-/// Installs a panic hook that classifies panics as the daemon does, and parks the thread on a fatal one.
+/// Installs a panic hook that classifies panics as the daemon does, and parks the thread if a panic would abort the
+/// process.
 fn install_panic_hook() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {

@@ -1,7 +1,9 @@
-//! Actors that send the commands of a real deployment: tokens, operators, backup policies, runs, uploads and heads.
+//! Scripted clients (actors) that send the commands of a real deployment. The commands cover join tokens, operators,
+//! backup policies, runs, uploads and snapshot commits.
 //!
 //! The actors share some state about each other's progress. Like the clients in the `clients` module, each actor sends
-//! one request at a time and never treats a timeout as a failure. Their responses are checked by dedicated invariants.
+//! one request at a time and never treats a timeout as a failure. The responses to the actors are checked by dedicated
+//! invariants.
 //!
 //! ```text
 //!   administrator ── sites, source, operators, tokens, denials ──► two joiners per token: only one is admitted
@@ -28,13 +30,13 @@ use writer::Writer;
 pub(super) struct SharedState {
     /// Whether the agent, the depots and the source are registered.
     is_installed: bool,
-    /// The number of tokens created for the joiners.
+    /// The number of join tokens created for the `Joiner` actors to enrol with.
     tokens: u64,
-    /// The source's newest acknowledged head.
+    /// The source's newest snapshot whose commit was acknowledged to a `Writer` actor.
     chain: Chain,
 }
 
-/// A head and the packs that it needs.
+/// A snapshot's sequence number and head hash, and the packs that the snapshot needs.
 #[derive(Clone, Default)]
 struct Chain {
     sequence: u64,
@@ -57,7 +59,7 @@ trait Actor {
     ) -> Result<(), InvariantViolation>;
 }
 
-/// All actors of a run.
+/// All scripted clients (actors) of a simulation run.
 pub(super) struct Actors {
     all: Vec<Box<dyn Actor>>,
     shared: SharedState,
@@ -79,7 +81,7 @@ impl Actors {
         self.all.len()
     }
 
-    /// The successful commands, counted by action.
+    /// The actors' successful commands, counted by kind of command.
     pub(super) fn done(&self) -> BTreeMap<&'static str, u64> {
         self.done.clone()
     }

@@ -1,9 +1,9 @@
 //! Simulated clients that write and read registers, one request at a time, and never treat a timeout as a failure.
 //!
-//! A write is retried with the same session and sequence number until it gets a response or its client gives up, which
-//! leaves it indeterminate in the history. A register is an object that holds one value. It is stored as a
-//! jurisdiction, with the value encoded in its country codes. Further clients ([`Actors`]) send all other kinds of
-//! commands in the same way.
+//! A write is retried with the same session and sequence number until it gets a response or its client gives up, in
+//! which case the operation history records the write's outcome as unknown. A register is an object that holds one
+//! value. The coordinator has no such type, so each register is stored as a jurisdiction whose country codes encode the
+//! value. Further clients ([`Actors`]) send all other kinds of commands in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,13 +22,15 @@ use crate::oracle::spec::{Keyed, ObjectKey, Register, RegisterAction, RegisterAn
 use crate::oracle::{ClientId, OperationId, Recorder, RunTime, Steps, Verdict, check};
 use crate::random::SeededRng;
 
-/// Maximum number of registers.
+/// The maximum number of registers: single-value objects that clients write and read to test linearizability.
 pub(super) const OBJECTS_MAX: u64 = 4;
 /// Number of attempts after which a client abandons a request.
 const ATTEMPTS_MAX: u64 = 60;
-/// The factor by which the actors' pauses between requests are longer than those of register clients.
+/// Scripted clients (actors) pause this many times longer between requests than the clients of the linearizability
+/// test.
 const ACTOR_PAUSE_FACTOR: u64 = 4;
-/// Upper bound on an actor's pause, because the end of a run waits for every client.
+/// The longest pause between an actor's requests. Pauses are capped because a simulation run can't end until every
+/// client has finished.
 const ACTOR_PAUSE_MAX: u64 = 4_000 * MS;
 
 /// A member's response to a client.
@@ -37,7 +39,7 @@ pub(super) enum Reply {
     Done(Outcome),
     Read(Vec<Option<u64>>),
     Redirect(Option<MemberId>),
-    /// This attempt was not proposed and never will be.
+    /// The member did not propose this attempt of the request to Raft, and never will.
     Refused,
     Unknown,
 }
@@ -55,9 +57,10 @@ impl Reply {
     }
 }
 
-/// All clients and their history.
+/// All simulated clients, and the history of their operations for the linearizability check.
 pub(super) struct Clients {
-    /// The register clients, followed by the actors.
+    /// The clients that read and write values for the linearizability check, followed by one client for each of
+    /// `actors`.
     all: Vec<Client>,
     actors: Actors,
     rng: SeededRng,
@@ -105,7 +108,7 @@ enum Task {
         object: u64,
         operation: OperationId,
     },
-    /// A command from an actor.
+    /// A command from one of the scripted clients in the `actors` module.
     Other(Box<Command>),
 }
 
@@ -155,17 +158,17 @@ impl Clients {
         self.read
     }
 
-    /// The actors' successful commands, counted by action.
+    /// The successful commands of the scripted clients (actors), counted by kind of command.
     pub(super) fn actor_commands_done(&self) -> BTreeMap<&'static str, u64> {
         self.actors.done()
     }
 
-    /// Returns a client's index among the actors, if it is one.
+    /// Converts a client number into an index into `actors`. Returns `None` if the client is not an actor.
     fn actor_index(&self, number: usize) -> Option<usize> {
         number.checked_sub(self.all.len() - self.actors.len())
     }
 
-    /// Stops the workload. Each register client makes one final read, which must succeed.
+    /// Stops the workload. Each client of the linearizability test makes one final read, which must succeed.
     pub(super) fn finish(&mut self) {
         self.is_finishing = true;
     }
@@ -374,8 +377,8 @@ impl World {
             (Some(Task::Write { operation, value, .. }), Reply::Redirect(_) | Reply::Refused)
                 if client.copies == 1 && value % 2 == 0 =>
             {
-                // Only one copy of the request was sent, and it was not proposed, so the client treats the rejection as
-                // final and does not retry.
+                // Only one copy of the request was sent, and the member did not propose it to Raft. The write can
+                // therefore never take effect, so the client treats the rejection as final and does not retry.
                 self.invariants.effects.refused(value);
                 client.guess = leader.unwrap_or((client.guess + 1) % hosts);
                 Some((operation, RegisterAnswer::Refused))
@@ -437,7 +440,8 @@ impl World {
     }
 }
 
-/// Reads a register's value from the state.
+/// Reads the value of test register `object` from the coordinator's state, where the value is encoded as a
+/// jurisdiction's country codes.
 pub(super) fn read_object(rows: &Rows, object: u64) -> Option<u64> {
     let row = rows.get::<places::Jurisdictions>(&name(object)?).ok()??;
     row.codes.iter().try_fold(0_u64, |value, code| Some(value + digit(code.as_str())?))
@@ -457,7 +461,8 @@ fn object_key(object: u64) -> ObjectKey {
     ObjectKey::new(&format!("object-{object}"))
 }
 
-/// Values are encoded in base 208, one country code per digit. The first letter also gives the digit's position.
+/// A test register's value is stored as a set of country codes, one code per base-208 digit. A code's first letter also
+/// encodes the digit's position.
 const BASE: u64 = 208;
 
 fn code(value: u64, place: u32) -> Option<text::CountryCode> {

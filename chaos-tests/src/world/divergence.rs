@@ -1,7 +1,8 @@
-//! A scenario in which one member diverges: it applies entries differently, as after a bug or a hardware fault.
+//! A scenario in which one member diverges: it applies Raft log entries differently, as after a bug or a hardware
+//! fault.
 //!
-//! That member, and no other, must be detected. Its digest differs from the majority's at the same log index, so it
-//! exits and is quarantined while the cluster continues. Until then, its divergent state is not a violation.
+//! That member, and no other, must be detected. Its state digest differs from the majority's at the same log index, so
+//! it exits and is quarantined while the cluster continues. Until then, its divergent state is not a violation.
 
 use super::{HostNumber, MS, Nanos, Report, World};
 use crate::invariants::InvariantViolation;

@@ -12,7 +12,8 @@ use super::host::DiskHistory;
 use super::{HostNumber, MS, SimEvent, World};
 use crate::invariants::InvariantViolation;
 
-/// A member's outputs, each kind in the order produced.
+/// A member's outputs from one event loop iteration. Each list is in the order in which the member produced the
+/// outputs.
 #[derive(Default)]
 pub(super) struct Effects {
     sent: Vec<Envelope>,
@@ -44,7 +45,7 @@ impl Outbox for Effects {
     }
 
     fn read_ready(&mut self, ticket: Ticket, rows: &Rows) {
-        // Read all registers; the client picks the one that it requested.
+        // Return the values of all test registers. The client picks out the register that it asked for.
         let objects = (0..super::clients::OBJECTS_MAX).map(|object| read_object(rows, object));
         self.reads.push((ticket, objects.collect()));
     }
@@ -102,7 +103,7 @@ impl World {
         Ok(())
     }
 
-    /// Runs a background job, unless its process has died since the job was scheduled.
+    /// Runs a member's background job, unless the member's process has died since the job was scheduled.
     pub(super) fn job(&mut self, host: HostNumber, life: u64, job: Job) -> Result<(), InvariantViolation> {
         let Some(disk_history) = self.hosts.get(host).filter(|host| host.life == life).map(|host| host.disk_history)
         else {

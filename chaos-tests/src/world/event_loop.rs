@@ -11,8 +11,8 @@ use super::{HostNumber, SimEvent, World};
 use crate::invariants::InvariantViolation;
 
 impl World {
-    /// Queues an event for a host's member. With a batch size of one it is processed immediately, and otherwise in the
-    /// next iteration.
+    /// Queues an event for a host's member. The event is processed immediately if the batch size is one, and otherwise
+    /// in the next event loop iteration.
     pub(super) fn feed(&mut self, number: HostNumber, event: Event) -> Result<(), InvariantViolation> {
         let batch_max = self.plan.batch_max;
         let Some(host) = self.hosts.get_mut(number).filter(|host| host.member.is_some()) else { return Ok(()) };
@@ -26,7 +26,8 @@ impl World {
         Ok(())
     }
 
-    /// Runs a scheduled iteration, unless the process has died since it was scheduled.
+    /// Runs a scheduled iteration of a member's event loop, unless the member's process has died since the iteration
+    /// was scheduled.
     pub(super) fn turn(&mut self, number: HostNumber, life: u64) -> Result<(), InvariantViolation> {
         let Some(host) = self.hosts.get(number).filter(|host| host.life == life) else { return Ok(()) };
         if host.paused_until > self.now {
@@ -47,7 +48,8 @@ impl World {
         self.schedule_in(delay, SimEvent::Turn { host: number, life });
     }
 
-    /// Runs one iteration: processes a batch of events, checks the invariants, and executes the member's outputs.
+    /// Runs one event loop iteration: processes a batch of events, checks the invariants, and executes the member's
+    /// outputs.
     fn take(&mut self, number: HostNumber) -> Result<(), InvariantViolation> {
         let mut effects = Effects::default();
         let leader_term_min = self.leader_term_min();
@@ -60,7 +62,7 @@ impl World {
         self.batch_largest = self.batch_largest.max(batch);
         let mut taken = host.inbox.drain(..batch).try_for_each(|mut event| {
             if let Event::Submit { request, .. } = &mut event {
-                // Stamp the request when it is processed, however long it has been queued.
+                // Timestamp the request when the member processes it, however long the request has been queued.
                 request.stamp = stamp;
             }
             member.take(event, &mut effects)

@@ -1,4 +1,5 @@
-//! Injects faults chosen from the seed during the safety phase.
+//! Injects faults chosen from the seed during the safety phase, the part of a simulation run before the cluster is left
+//! to recover.
 //!
 //! This module has the fault scheduler and the transient faults: crashes, pauses, partitions, full or failing disks,
 //! and clock skew. Permanent faults are in [`super::permanent_faults`].
@@ -53,7 +54,7 @@ impl World {
         Ok(())
     }
 
-    /// Ends the safety phase: clears all faults and injects no more.
+    /// Ends the simulation's fault injection (the safety phase): clears all faults and injects no more.
     pub(super) fn heal(&mut self) {
         self.is_healing = true;
         self.network.heal();
@@ -136,8 +137,8 @@ impl World {
         );
     }
 
-    /// Cuts links: all links of one host, one direction only, between two halves, or between two halves that one host
-    /// bridges.
+    /// Partitions the network in a random shape: `host` is isolated, `host` is cut off in one direction only, the hosts
+    /// are split into two halves, or they are split into two halves that can both still reach `host`.
     fn partition(&mut self, host: HostNumber) {
         self.network.reconnect_all();
         let others: Vec<HostNumber> = (0..self.hosts.len()).filter(|other| *other != host).collect();
@@ -162,8 +163,8 @@ impl World {
         self.schedule_in(delay, SimEvent::Fault(Fault::Reconnect));
     }
 
-    /// Cuts the links between the two halves of `others`. The remaining host joins the first half if `is_whole` is set,
-    /// and otherwise reaches both.
+    /// Cuts the links between the two halves of `others`. The one host that is not in `others` joins the first half if
+    /// `is_whole` is set, and otherwise stays connected to both halves.
     fn split(&mut self, others: &[HostNumber], is_whole: bool) {
         let (left, right) = others.split_at(others.len() / 2);
         let apart: Vec<HostNumber> =
@@ -247,7 +248,8 @@ impl World {
         self.count("failing disk", number);
     }
 
-    /// Starts a second process on a running member's directory. It must fail on the lock and change nothing.
+    /// Starts a second process on a running member's directory. The second process must fail to get the directory lock
+    /// and change nothing.
     fn start_second_process(&mut self, number: HostNumber) -> Result<(), InvariantViolation> {
         let config = self.plan.member;
         let Some(host) = self.hosts.get(number).filter(|host| host.member.is_some()) else { return Ok(()) };

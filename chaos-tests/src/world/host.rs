@@ -21,10 +21,10 @@ const WALL_AT_START: i64 = 1_790_000_000_000_000;
 pub(super) enum DiskHistory {
     /// No permanent fault.
     Healthy,
-    /// The disk has ignored fsync, in this incarnation or an earlier one.
+    /// The disk has ignored fsync at some time, possibly before the host's current process started.
     IgnoredSync,
-    /// Bits were flipped in the state store's file. This may go unnoticed for a long time: start-up verifies all rows,
-    /// but not the storage engine's record of free pages.
+    /// Bits were flipped in the state store's file. This may go unnoticed for a long time: start-up verifies all state
+    /// rows, but not the storage engine's record of free pages.
     Corrupt,
 }
 
@@ -36,12 +36,12 @@ pub(super) struct Host {
     pub(super) member: Option<Member>,
     /// The events received since the member's last event loop iteration.
     pub(super) inbox: VecDeque<Event>,
-    /// The number of Raft snapshots received, which gives each a unique file name.
+    /// The number of Raft snapshots received. It is used to give each received snapshot a unique file name.
     pub(super) snapshots_received: u64,
     /// The incarnation number, which distinguishes successive processes on this host. Events scheduled for an earlier
     /// incarnation are dropped.
     pub(super) life: u64,
-    /// The id of the member on this host's disk, once there is one.
+    /// The id of the member whose data is on this host's disk. `None` until the member has been created.
     pub(super) id: Option<MemberId>,
     /// The time until which the process is paused.
     pub(super) paused_until: Nanos,
@@ -49,13 +49,15 @@ pub(super) struct Host {
     pub(super) skew_us: i64,
     /// The rate of the monotonic clock, where 1,000 is the correct rate.
     pub(super) pace: u64,
-    /// A disk fault for the next incarnation, and the number of operations after which it occurs.
+    /// A disk fault to inject into the next process started on this host, and the number of disk operations after which
+    /// the fault occurs.
     pub(super) armed: Option<(usize, Fault)>,
-    /// Disk faults for specific incarnations, by incarnation number.
+    /// Disk faults to inject into specific processes on this host, keyed by the process's incarnation number (`life`).
     pub(super) planned_faults: BTreeMap<u64, (usize, Fault)>,
-    /// The fault-injecting disk of the most recent incarnation that was started with a disk fault.
+    /// The fault-injecting disk wrapper of the last process that was started on this host with a disk fault.
     pub(super) struck: Option<Arc<FailpointDisk>>,
-    /// The disk operations of each incarnation, if recording is enabled.
+    /// The recorded disk operations of each process started on this host, keyed by incarnation number (`life`). `None`
+    /// unless recording is enabled.
     pub(super) operation_logs: Option<BTreeMap<u64, Arc<FailpointDisk>>>,
     /// The extra latency of this host's messages and jobs.
     pub(super) lag: Nanos,
@@ -101,7 +103,8 @@ impl Host {
         }
     }
 
-    /// Starts the process: creates the member if there is none, and opens it. Returns `None` if the process aborts.
+    /// Starts the host's process, which opens the member on the disk, after creating the member if necessary. Returns
+    /// `None` if the process aborts.
     pub(super) fn start(&mut self, founding: MemberOrigin, config: MemberConfig) -> Option<Result<(), OpenError>> {
         self.life += 1;
         let disk = self.disk_for_incarnation();
@@ -136,7 +139,7 @@ impl Host {
         counting
     }
 
-    /// Starts a second process on the same directory, and stops it immediately.
+    /// Starts a second process on the running member's directory, and stops that process immediately.
     pub(super) fn start_second_process(&self, config: MemberConfig) -> Result<(), OpenError> {
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
         let entropy = SimEntropy::from_seed(disk_seed(self.seed, self.number, 2_000_000 + self.life));

@@ -11,7 +11,8 @@ use super::{HostNumber, MS, Nanos, Plan, SimEvent, World};
 use crate::invariants::InvariantViolation;
 use crate::random::SeededRng;
 
-/// Maximum delay of a duplicated client request, long enough for the client to have moved on.
+/// The maximum delay of a duplicated client request. It is long enough for the duplicate to arrive after the client has
+/// sent later requests.
 const LATE_MAX: Nanos = 4_000 * MS;
 
 /// The simulated network.
@@ -76,7 +77,8 @@ impl Network {
         self.rng.between(MS, 300 * MS)
     }
 
-    /// Decides whether a snapshot transfer is corrupted. Returns a random number that selects the location.
+    /// Decides whether to corrupt a Raft snapshot transfer. If so, returns a random number that selects where to
+    /// corrupt the data.
     pub(super) fn corrupts_transfer(&mut self) -> Option<u64> {
         self.rng.in_a_thousand(self.loss).then(|| self.rng.below(u64::MAX))
     }
@@ -90,7 +92,8 @@ impl Network {
         self.cut.is_empty()
     }
 
-    /// Returns the delay of each copy of a client's request, and whether that copy goes to a random host instead.
+    /// Decides whether the network drops or duplicates a client's request. For each copy that is delivered, returns the
+    /// delay and whether the copy goes to a random host instead of the addressed host.
     pub(super) fn request_delays(&mut self) -> Vec<(Nanos, bool)> {
         if self.rng.in_a_thousand(self.loss) {
             return Vec::new();

@@ -13,7 +13,7 @@ use super::host::DiskHistory;
 use super::{HostNumber, MS, SimEvent, World};
 use crate::invariants::InvariantViolation;
 
-/// The ticket of the operator's requests. Their responses are discarded.
+/// The request id (ticket) that all of the simulated operator's requests use. Responses with this ticket are discarded.
 pub(super) const OPERATOR: Ticket = Ticket(u64::MAX);
 
 impl World {
@@ -144,7 +144,8 @@ impl World {
             // The operator empties the directory, so the next start creates a new member.
             self.wipe_host(number);
         } else {
-            // The supervisor retries first. A member that refused to start must never send a message again.
+            // Restart the process before giving up on the member, as a supervisor would. A member that refused to start
+            // must never send a message again, even after a restart.
             self.expect_silence(number);
         }
         self.schedule_in(500 * MS, SimEvent::Start { host: number });
@@ -169,7 +170,7 @@ impl World {
         }
     }
 
-    /// Returns the configuration of the running member with the highest applied position.
+    /// Returns the Raft membership configuration as seen by the running member that has applied the most log entries.
     pub(super) fn newest_configuration(&self) -> Option<Configuration> {
         let members = self
             .hosts
@@ -179,7 +180,8 @@ impl World {
         members.max_by_key(|machine| machine.position()).map(|machine| machine.configuration().clone())
     }
 
-    /// Empties and restarts each retiring host whose member has been removed from the configuration.
+    /// Wipes and restarts each host that is marked `is_retiring`, once the host's member has left the Raft
+    /// configuration.
     fn retire(&mut self) {
         let Some(now) = self.newest_configuration().filter(|it| !it.is_joint() && !it.voters.is_empty()) else {
             return;
@@ -225,7 +227,8 @@ impl World {
         let gone = now.voters.iter().chain(&now.learners).find(|id| !wanted.contains(id)).copied();
         let new = wanted.iter().find(|id| !now.has(**id)).copied();
         match (next_change(member), gone, new) {
-            // `next_change` chooses the learner to promote. The operator names the voter that the learner replaces.
+            // `next_change` has chosen the learner to promote. If a voter is due for removal, remove that voter in the
+            // same membership change.
             (Some(Change::Promote { learner, .. }), _, _) => {
                 Some(Change::Promote { learner, removes: gone.filter(|gone| now.voters.contains(gone)) })
             }

@@ -38,8 +38,8 @@ impl World {
         self.run()
     }
 
-    /// Bootstraps the cluster, partitions off the `lost` region, and requires that nothing is committed without it.
-    /// Then disables the two-region rule and requires writes to succeed.
+    /// Bootstraps the cluster, partitions off the `lost` region, and checks that nothing is committed without that
+    /// region. Then disables the rule that a commit needs members in two regions, and checks that writes succeed.
     pub fn run_waived(mut self, leader: HostNumber, lost: &[HostNumber]) -> Result<(), InvariantViolation> {
         self.bootstrap_with_leader(leader)?;
         let rest = self.partition_off(lost);
@@ -60,8 +60,8 @@ impl World {
         self.run_until(BOOTSTRAP_TIME + SETTLED_AFTER)
     }
 
-    /// Disables the two-region rule and requires writes to succeed without the lost region. Then reconnects the region,
-    /// enables the rule again, and finishes the run.
+    /// Disables the rule that a commit needs members in two regions, and requires writes to succeed without the lost
+    /// region. Then reconnects the region, enables the rule again, and finishes the run.
     fn continue_without_rule(mut self, leader: HostNumber) -> Result<(), InvariantViolation> {
         let waived_at = self.now;
         self.set_commit_rule(leader, CommitRule::AnyMajority)?;
@@ -73,8 +73,9 @@ impl World {
         self.run().map(drop)
     }
 
-    /// Like [`Self::run_waived`], but the leader has reached its limit of uncommitted bytes. A rule change that expects
-    /// the wrong version is submitted first, and must have no effect.
+    /// Like [`Self::run_waived`], tests disabling the two-region commit rule after a region is lost, but the leader has
+    /// reached its limit of uncommitted bytes. A commit rule change with the wrong expected rule version is submitted
+    /// first, and must have no effect.
     pub fn run_waived_when_full(mut self, leader: HostNumber, lost: &[HostNumber]) -> Result<(), InvariantViolation> {
         self.bootstrap_with_leader(leader)?;
         let rest = self.partition_off(lost);
@@ -84,7 +85,8 @@ impl World {
         let end = self.last_of(leader);
         self.submit_commit_rule(leader, 7, CommitRule::AnyMajority)?;
         self.run_until(self.now + PROGRESS_MAX)?;
-        // Allow one new entry, because the rule change may have fitted within the limit of uncommitted bytes.
+        // Allow the leader's Raft log to grow by one entry, because the commit rule change may have fitted within the
+        // limit of uncommitted bytes.
         if self.last_of(leader) > end.map(LogIndex::next) {
             return Err(InvariantViolation::new(
                 "space",
@@ -100,9 +102,11 @@ impl World {
         self.continue_without_rule(leader)
     }
 
-    /// Bootstraps the cluster, disables the two-region rule, partitions off a region, enables the rule again, and kills
-    /// the remaining members. Their latest entries are stored in only one region, so no client may be served until the
-    /// other region is back.
+    /// Checks that restarted members obey the rule that a commit needs members in two regions.
+    ///
+    /// Bootstraps the cluster, disables the rule, partitions off the `lost` region, enables the rule again, and kills
+    /// the remaining members. Their latest Raft log entries are stored in only one region, so no client may be served
+    /// until the `lost` region is back.
     pub fn run_restarted(mut self, leader: HostNumber, lost: &[HostNumber]) -> Result<(), InvariantViolation> {
         self.bootstrap_with_leader(leader)?;
         self.set_commit_rule(leader, CommitRule::AnyMajority)?;

@@ -1,7 +1,8 @@
 //! Permanent faults: corruption, lost disks, disks that ignore fsync, and member removal.
 //!
-//! The protocol does not guarantee to survive such faults on a majority. At most one member is therefore affected at a
-//! time, and it must be replaced by a voter before another member is affected. Any failed run thus indicates a bug.
+//! The protocol does not guarantee to survive such faults on a majority of the members. At most one member is therefore
+//! affected at a time, and its replacement must become a voter before another member is affected. Any failed run thus
+//! indicates a bug.
 
 use std::collections::BTreeSet;
 
@@ -15,17 +16,18 @@ use super::{HostNumber, MS, SimEvent, World};
 
 /// The size of a disk sector.
 const SECTOR_BYTES: usize = 512;
-/// The magic bytes at the start of a log frame.
+/// The magic bytes at the start of a frame in the Raft log.
 const FRAME: &[u8] = b"SRL1";
-/// Corruption is limited to this many sectors at the start of a segment, which are the ones in use.
+/// Corruption is injected only into this many sectors at the start of a Raft log segment, because those are the sectors
+/// in use.
 const SECTORS_MAX: u64 = 64;
 
 impl World {
-    /// Whether it is safe to give a host a permanent fault: every member is a running voter, and none is already
-    /// affected.
+    /// Whether it is safe to give a host a permanent fault: every member is a running voter, and no member already has
+    /// a permanent fault.
     fn may_damage(&self, number: HostNumber) -> bool {
         let Some(now) = self.newest_configuration().filter(|it| !it.is_joint()) else { return false };
-        // A host whose replacement member is not yet a voter still counts as affected.
+        // An earlier permanent fault is not over until that host's replacement member has become a voter.
         let ids: Option<BTreeSet<MemberId>> = self.hosts.iter().map(|host| host.id).collect();
         let is_up = |host: &super::Host| host.member.is_some() && host.paused_until <= self.now;
         ids.as_ref() == Some(&now.voters)
@@ -54,7 +56,8 @@ impl World {
         self.schedule_in(50 * MS, SimEvent::Start { host: number });
     }
 
-    /// Flips bits in non-zero sectors of the state store, which include both live and freed pages.
+    /// Flips bits in non-zero sectors of the state store's file. Such a sector may belong to a page in use or to a
+    /// freed page.
     fn corrupt_state(&mut self, number: HostNumber) {
         let Some(disk) = self.hosts.get(number).map(|host| host.disk.clone()) else { return };
         let Some(path) = store::generations(&disk).ok().and_then(|all| all.last().copied()).map(store::path) else {
@@ -75,14 +78,14 @@ impl World {
         self.count("rotten state", number);
     }
 
-    /// Corrupts the log in one place with a bit flip, a misdirected write or a lost write.
+    /// Corrupts a member's Raft log in one place with a bit flip, a misdirected write or a lost write.
     fn corrupt_log(&mut self, number: HostNumber) {
         let Some(disk) = self.hosts.get(number).map(|host| host.disk.clone()) else { return };
         let files: Vec<_> = disk.list("log").into_iter().flatten().filter(|entry| entry.len > 0).collect();
         let Some(file) = self.nemesis.one_of(&files).cloned() else { return };
         let path = format!("log/{}", file.name);
         let end = last_frame(&disk, &files).filter(|(name, _)| *name == file.name).map(|(_, sector)| sector);
-        // Spare the last frame, because corruption there can't be distinguished from a torn write.
+        // Leave the Raft log's last frame intact, because corruption there can't be distinguished from a torn write.
         let sectors = end.unwrap_or(file.len / SECTOR_BYTES as u64).min(SECTORS_MAX);
         if sectors == 0 {
             return;
@@ -103,7 +106,7 @@ impl World {
         }
     }
 
-    /// Loses a host's whole disk, or only its log files.
+    /// Loses a host's whole disk, or only its Raft log files.
     pub(super) fn lose_storage(&mut self, number: HostNumber) {
         if !self.may_damage(number) {
             return;
@@ -148,8 +151,8 @@ impl World {
         self.hosts.get(number).is_some_and(|host| host.disk_history == DiskHistory::IgnoredSync && host.is_damaged)
     }
 
-    /// Cuts the power of a host whose disk ignores fsync. This waits until all other members have its entries, because
-    /// no protocol survives the loss of the only copy.
+    /// Cuts the power of a host whose disk ignores fsync. The power cut is postponed until all other members have the
+    /// host's Raft log entries, because no protocol survives the loss of an entry's only copy.
     pub(super) fn lose_ignored_writes(&mut self, number: HostNumber) {
         if !self.is_ignoring_sync(number) {
             return;
@@ -178,8 +181,8 @@ impl World {
         }
     }
 
-    /// Whether all members are running and connected, follow the same leader, and have logs at least as long as this
-    /// host's.
+    /// Whether all members are running and connected, follow the same leader, and have Raft logs at least as long as
+    /// the log on host `number`.
     fn is_settled(&self, number: HostNumber) -> bool {
         let standings: Option<Vec<_>> = self
             .hosts
@@ -194,7 +197,7 @@ impl World {
             && standings.iter().all(|it| (it.term, it.leader) == (mine.term, mine.leader) && it.last >= mine.last)
     }
 
-    /// Has the operator remove a healthy member. Its host then gets a new member.
+    /// Marks a healthy member for removal by the simulated operator. After the removal, the host starts a new member.
     pub(super) fn begin_retirement(&mut self, number: HostNumber) {
         if !self.may_damage(number) {
             return;
@@ -206,7 +209,8 @@ impl World {
     }
 }
 
-/// Returns the newest segment that contains frames, and the sector at which its last frame starts.
+/// Returns the name of the newest Raft log segment that contains frames, and the sector at which that segment's last
+/// frame starts.
 fn last_frame(disk: &dyn Disk, files: &[strongroom_platform::disk::DirEntry]) -> Option<(String, u64)> {
     files.iter().rev().filter(|file| file.name.strip_suffix(".seg").is_some()).find_map(|file| {
         let bytes = disk.read(&format!("log/{}", file.name), u64::MAX).ok()?;

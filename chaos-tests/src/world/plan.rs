@@ -9,38 +9,40 @@ use strongroom_platform::mutant::Mutant;
 use super::{MS, Nanos};
 use crate::random::SeededRng;
 
-/// Maximum number of events that the real engine processes in one event loop iteration.
+/// Maximum number of events that a production member processes in one event loop iteration.
 const ENGINE_BATCH_MAX: u64 = 1_024;
 /// Maximum duration of a process pause.
 pub(super) const PROCESS_PAUSE_MAX: Nanos = 60_000 * MS;
 
-/// The settings of a run, which determine it completely.
+/// The settings of a simulation run. The same settings always produce the same run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The seed of all randomness in the run.
     pub seed: u64,
     /// The number of hosts, each with one member.
     pub hosts: usize,
-    /// The region of each host. If all hosts are in region 0, no regions are registered.
+    /// The region of each host. If all hosts are in region 0, the simulation registers no regions with the cluster.
     pub regions: Vec<usize>,
     /// The regions that are preferred for the leader, the most preferred first.
     pub preferred: Vec<usize>,
     /// The number of clients that read and write registers (single-value objects). Each has at most one request in
     /// flight.
     pub clients: usize,
-    /// Whether additional actors send the other kinds of commands that a real deployment uses.
+    /// Whether scripted clients (actors) also send the commands of a real deployment, such as enrolments and snapshot
+    /// commits.
     pub has_staff: bool,
-    /// The number of registers.
+    /// The number of registers: single-value objects that the clients read and write to test linearizability.
     pub objects: u64,
     /// The maximum pause between a client's requests.
     pub pause_max: Nanos,
-    /// The minimum duration of a process pause. The maximum is one minute, or the safety phase if that is shorter.
+    /// The minimum duration for which a fault pauses a process. The maximum is one minute or the `safety` duration,
+    /// whichever is shorter.
     pub standstill_min: Nanos,
     /// The duration of the safety phase, in which faults are injected.
     pub safety: Nanos,
     /// The time allowed for the cluster to recover.
     pub healing: Nanos,
-    /// The typical interval between faults. Zero disables them.
+    /// The typical interval between faults. Zero disables fault injection.
     pub fault_gap: Nanos,
     /// Lost messages per thousand.
     pub loss: u64,
@@ -48,7 +50,7 @@ pub struct Plan {
     pub duplicates: u64,
     /// The longest ordinary delay of a message.
     pub delay_max: Nanos,
-    /// Messages with a much longer delay, per thousand.
+    /// How many messages per thousand may be delayed much longer than `delay_max`.
     pub stragglers: u64,
     /// The maximum number of events per event loop iteration.
     pub batch_max: usize,
@@ -92,7 +94,8 @@ pub struct FaultKinds {
     pub removals: bool,
     /// A second process is started on a running member's directory.
     pub twins: bool,
-    /// The two-region commit rule is disabled and enabled, sometimes by commands that expect the wrong version.
+    /// The rule that a commit needs members in two regions is switched off and on. Some of the commands that switch it
+    /// carry the wrong expected rule version.
     pub rules: bool,
 }
 
@@ -201,7 +204,8 @@ impl Plan {
 
     /// Generates a plan without faults and with light load, like a typical deployment.
     pub fn modest(seed: u64, safety: Nanos) -> Self {
-        // One event per iteration, so that the event count reflects only member and client traffic.
+        // Process one event per event loop iteration. Iterations then need no simulation events of their own, so the
+        // event count reflects only member and client traffic.
         Self { pause_max: 4_000 * MS, member: MemberConfig::LAN, batch_max: 1, ..Self::calm(seed, safety) }
     }
 
@@ -212,7 +216,7 @@ impl Plan {
         Self { faults, standstill_min: PROCESS_PAUSE_MAX, safety, fault_gap, ..Self::from_seed(seed) }
     }
 
-    /// Generates a plan with the faults most likely to expose a mutant.
+    /// Generates a plan with the faults most likely to expose `mutant`, a deliberately injected bug.
     pub fn against(mutant: Mutant, seed: u64) -> Self {
         let plan = Self::from_seed(seed);
         let calm = FaultKinds::default();
@@ -239,24 +243,28 @@ impl Plan {
             Mutant::WaiverBeforeMajority | Mutant::WaiverUnforeseen => {
                 (FaultKinds { partitions: true, rules: true, ..calm }, 300 * MS)
             }
-            // The other mutants are detected without faults, or by `sites` if they are in agents or depots.
+            // The remaining mutants need no faults to be detected, or are bugs in agents or depots, which the `sites`
+            // simulation covers.
             _ => (calm, 1_000 * MS),
         };
         let (mut member, mut loss) = (plan.member, plan.loss);
         if matches!(mutant, Mutant::SnapshotUnverified | Mutant::LogKeptAtInstall) {
-            // Members need a snapshot even after a short absence, and about a third of the transfers are corrupted.
+            // Keep so few log entries that a member needs a Raft snapshot even after a short absence, and corrupt about
+            // a third of the snapshot transfers.
             (member.log_entries_kept, member.flush_ticks_max, loss) = (5, 2, loss.max(300));
         }
         if mutant == Mutant::PromiseBeforeLog {
-            // Make most disk operations log writes, so that disk faults often hit the log.
+            // Flush the state store rarely, so that most disk operations are Raft log writes and disk faults often hit
+            // the log.
             (member.flush_rows_max, member.flush_entries_max, member.flush_ticks_max) = (10_000, 10_000, 10_000);
         }
         if mutant == Mutant::FloorPastFlush {
-            // Keep almost no log entries, so that premature compaction has an effect.
+            // Keep almost no Raft log entries, so that the mutant's premature compaction removes entries that are still
+            // needed.
             (member.log_entries_kept, member.flush_ticks_max) = (1, 2);
         }
         let duplicates = if mutant == Mutant::RetriesRepeated { 200 } else { plan.duplicates };
-        // Many clients on one register expose a stale read soonest.
+        // A stale read shows up soonest when many clients read and write the same object.
         let (clients, objects) = if mutant == Mutant::ReadsUnasked { (6, 1) } else { (plan.clients, plan.objects) };
         let plan = match mutant {
             // The first region contains both the leader and a majority of the members.
@@ -272,13 +280,15 @@ impl Plan {
         Self { clients, has_staff, objects, healing, fault_gap, loss, duplicates, faults, member, ..plan }
     }
 
-    /// Returns the time allowed for recovery. A preferred region that failed repeatedly may have to wait out a backoff,
-    /// on a slow clock, before it leads.
+    /// Returns the time allowed for the cluster to recover. It is much longer if a region is preferred for the leader:
+    /// after repeated failures, leadership returns to that region only after a backoff, which may be timed by a slow
+    /// clock.
     const fn healing(preferred: &[usize]) -> Nanos {
         if preferred.is_empty() { 60_000 * MS } else { 1_500_000 * MS }
     }
 
-    /// Assigns regions: half of all clusters have one region, and the others up to three.
+    /// Assigns a region to each host. Half of all seeds give a single-region cluster, and the rest give up to three
+    /// regions.
     fn regions(rng: &mut SeededRng, hosts: usize) -> Vec<usize> {
         if rng.in_a_thousand(500) {
             return Vec::new();
@@ -287,7 +297,8 @@ impl Plan {
         (0..hosts).map(|_| usize::try_from(rng.below(count)).unwrap_or_default()).collect()
     }
 
-    /// Chooses preferred regions: half of the multi-region clusters prefer one or more of their regions.
+    /// Chooses the regions that are preferred for the leader. Half of the multi-region clusters get at least one
+    /// preferred region.
     fn preferred(rng: &mut SeededRng, regions: &[usize]) -> Vec<usize> {
         let mut preferred = regions.to_vec();
         preferred.sort_unstable();

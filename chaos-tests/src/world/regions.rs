@@ -19,15 +19,16 @@ use super::operator::OPERATOR;
 use super::{HostNumber, MS, World};
 use crate::invariants::InvariantViolation;
 
-/// The operator's session.
+/// The client session in which the simulated operator sends its requests.
 const SESSION: ClientSession = ClientSession([0xee; 16]);
 /// The maximum speed of a host's clock, as a multiple of the correct rate.
 const PACE_MAX: u64 = 2;
 const TICK: u64 = 50 * MS;
-/// Allowance for ticks that fall on the first and the last instant of a leader term.
+/// The number of ticks subtracted from a leader term's minimum length, because a tick can fall on the term's very first
+/// and very last instant.
 const BOUNDARY_TICKS: u64 = 2;
 
-/// The sequence number of the operator's session.
+/// The simulated operator's client session, which numbers the operator's requests.
 #[derive(Default)]
 pub(super) struct OperatorSession {
     sequence: u64,
@@ -42,7 +43,7 @@ impl World {
         self.plan.regions.get(host).copied().unwrap_or_default()
     }
 
-    /// Whether the run has regions to register.
+    /// Whether any host is outside region 0. Only then does the simulation register regions with the cluster.
     pub(super) fn has_regions(&self) -> bool {
         self.plan.regions.iter().any(|region| *region > 0)
     }
@@ -56,7 +57,8 @@ impl World {
         regions(&mut all.clone()).len() < 2 || regions(&mut all.filter(|host| *host != gone)).len() > 1
     }
 
-    /// The minimum length of a leader term before a transfer to a preferred region, assuming the fastest clock.
+    /// The minimum time that a leader must lead before it transfers leadership to a preferred region, assuming that the
+    /// leader has the fastest simulated clock.
     pub(super) fn leader_term_min(&self) -> u64 {
         let term_ticks = 2 * u64::from(self.plan.member.preference_ticks);
         term_ticks.saturating_sub(BOUNDARY_TICKS) * TICK / PACE_MAX
@@ -68,7 +70,8 @@ impl World {
         self.leader().is_some_and(|leader| self.region_of(leader) == *preferred)
     }
 
-    /// Submits the region and member registrations and the region preference that the leader lacks.
+    /// Submits whatever is still missing from the leader's state: region registrations, member registrations, and the
+    /// regions preferred for the leader.
     pub(super) fn register_regions(&mut self, leader: HostNumber) -> Result<(), InvariantViolation> {
         if !self.has_regions() {
             return Ok(());
@@ -80,14 +83,16 @@ impl World {
         Ok(())
     }
 
-    /// Sets the commit rule, using the leader's current rule version.
+    /// Sets the commit rule, which decides whether a commit needs members in two regions. The command expects the rule
+    /// version that the leader currently has.
     pub(super) fn set_commit_rule(&mut self, leader: HostNumber, rule: CommitRule) -> Result<(), InvariantViolation> {
         let member = self.hosts.get(leader).and_then(|host| host.member.as_ref());
         let Some(known) = member.and_then(|member| rules(member.machine().rows()).ok()) else { return Ok(()) };
         self.submit_commit_rule(leader, known.commit.version, rule)
     }
 
-    /// Submits a commit rule change that expects version `seen`, which can differ from the current version.
+    /// Submits a commit rule change that takes effect only if the rule's version is `seen`. Callers may deliberately
+    /// pass a wrong version.
     pub(super) fn submit_commit_rule(
         &mut self,
         leader: HostNumber,
@@ -97,7 +102,8 @@ impl World {
         self.submit_as_operator(leader, SetCommitRule { seen, rule }.into())
     }
 
-    /// Submits up to three commit rule changes at once, each expecting the current version or a later one.
+    /// Submits up to three commit rule changes at once. Each change is conditional on a rule version: either the
+    /// current version or a later one.
     pub(super) fn submit_rule_changes(&mut self, leader: HostNumber) -> Result<(), InvariantViolation> {
         let member = self.hosts.get(leader).and_then(|host| host.member.as_ref());
         let Some(known) = member.and_then(|member| rules(member.machine().rows()).ok()) else { return Ok(()) };

@@ -5,8 +5,9 @@
 //!   with fault: ── the same, up to one operation ──X───────────────────────────────► recovered, nothing lost
 //! ```
 //!
-//! Runs with the same seed are identical up to the fault. A sweep therefore covers every point at which a leader, a
-//! follower or the new member can crash during the membership change, without named failpoints.
+//! Runs with the same seed are identical up to the fault. Repeating the run with the fault at each disk operation in
+//! turn therefore covers every point at which a leader, a follower or the new member can crash during the membership
+//! change, without named failpoints.
 
 use std::collections::BTreeMap;
 
@@ -15,23 +16,24 @@ use strongroom_platform::disk::{DiskOp, Fault};
 use super::{HostNumber, MS, Nanos, Report, World};
 use crate::invariants::InvariantViolation;
 
-/// The time at which the member is removed. The cluster is fully formed by then.
+/// The virtual time at which the member to be replaced is removed. All members have joined the cluster by then.
 const REPLACED_AT: Nanos = 6_000 * MS;
-/// The time allowed for a replacement without faults.
+/// The time allowed for replacing a member when no fault is injected.
 const REPLACED_WITHIN: Nanos = 20_000 * MS;
 
-/// A modifying disk operation during a membership change.
+/// An operation that modifies a disk during a membership change, and at which a fault can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Step {
     /// The host that owns the disk.
     pub host: HostNumber,
-    /// The incarnation of the host's process that performs the operation.
+    /// The incarnation number of the process that performs the disk operation. It distinguishes successive processes on
+    /// one host.
     pub life: u64,
-    /// The index of the operation within that incarnation.
+    /// The index of this disk operation among all disk operations since the process started.
     pub at: usize,
     /// The kind of operation.
     pub op: DiskOp,
-    /// Whether the host is the leader when the change begins.
+    /// Whether the host is the leader when the membership change begins.
     pub is_leader: bool,
 }
 
@@ -93,7 +95,7 @@ impl World {
         self.hosts.iter().all(|host| !host.is_retiring && host.id.is_some_and(|id| now.voters.contains(&id)))
     }
 
-    /// Returns the disk operations of each incarnation of each host.
+    /// Returns the recorded disk operations of each process, keyed by host and incarnation number.
     fn operations(&self) -> BTreeMap<(HostNumber, u64), Vec<DiskOp>> {
         let hosts = self.hosts.iter().enumerate();
         let lives = hosts.flat_map(|(number, host)| host.operation_logs.iter().flatten().map(move |it| (number, it)));

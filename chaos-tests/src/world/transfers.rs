@@ -1,7 +1,8 @@
 //! Simulates Raft snapshot transfers between members.
 //!
-//! A transfer may be lost, corrupted in transit, or contain rows other than those that the sender announced. A snapshot
-//! that arrives goes through the real receiving code, on the disk of the receiver's current incarnation.
+//! A transfer may be lost, corrupted in transit, or contain state rows other than those that the sender announced. A
+//! snapshot that arrives goes through the real receiving code, which writes to the disk of the receiving host's current
+//! process.
 
 use prost::Message as _;
 use strongroom_coordinator::id::MemberId;
@@ -14,9 +15,9 @@ use super::host::Host;
 use super::{HostNumber, MS, SimEvent, World};
 use crate::invariants::InvariantViolation;
 
-/// Snapshot bytes per message.
+/// The number of Raft snapshot bytes in each message of a transfer.
 const PART_BYTES: usize = 16 * 1024;
-/// Size of the header that precedes a snapshot's rows.
+/// The size of the header that precedes the state rows in a Raft snapshot.
 const START_BYTES: usize = 17;
 
 impl World {
@@ -35,7 +36,7 @@ impl World {
         }
     }
 
-    /// Corrupts some transfers, by flipping a bit or by altering rows.
+    /// Randomly decides whether to corrupt a Raft snapshot in transit, by flipping a bit or by altering state rows.
     fn corrupted(&mut self, mut bytes: Vec<u8>) -> Vec<u8> {
         let Some(place) = self.network.corrupts_transfer() else { return bytes };
         if place.is_multiple_of(2) {
@@ -75,7 +76,7 @@ impl World {
     }
 }
 
-/// Receives and stages a snapshot on a host.
+/// Receives and stages a Raft snapshot on a host.
 fn received(host: &mut Host, envelope: Envelope, bytes: &[u8]) -> Option<Result<Staged, StageError>> {
     host.snapshots_received += 1;
     let lock = host.member.as_ref()?.folder().take()?;
@@ -86,7 +87,7 @@ fn received(host: &mut Host, envelope: Envelope, bytes: &[u8]) -> Option<Result<
     }))
 }
 
-/// Returns a well-formed copy of the snapshot with one row altered in each page.
+/// Returns a well-formed copy of a Raft snapshot, with one state row altered in each page of rows.
 fn with_altered_rows(bytes: &[u8], place: u64) -> Option<Vec<u8>> {
     let (start, packed) = bytes.split_at_checked(START_BYTES)?;
     let mut corrupted = start.to_vec();

@@ -6,11 +6,12 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The real programs that are available to the script.
+/// The programs that `scripts/check.sh` can run unstubbed in these tests.
 const TOOLS: &str =
     "bash cat chmod cmp dirname env find git grep ln mkdir mktemp nproc readlink rm sed sort timeout tr wc";
 
-/// Stubs for a Debian host on which packages install, but the package with the SQL scripts can't be downloaded.
+/// Stub programs that mimic a Debian host on which installing packages succeeds, but downloading the package with the
+/// SQL scripts fails.
 const DEBIAN: [(&str, &str); 5] = [
     ("bin/cargo", "true"),
     ("bin/cc", "true"),
@@ -19,14 +20,15 @@ const DEBIAN: [(&str, &str); 5] = [
     ("scripts/install-packages.sh", "true"),
 ];
 
-/// A copy of the scripts, with stubs for the programs that they start.
+/// A temporary copy of the project's check scripts, with stubs for the programs that the scripts start.
 struct Checkout {
     root: PathBuf,
     _directory: tempfile::TempDir,
 }
 
 impl Checkout {
-    /// Each stub is a path and a shell command.
+    /// Creates the checkout. Each element of `stubs` gives the path of a stub program and the shell command that the
+    /// stub runs.
     fn new(stubs: &[(&str, &str)]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let (root, repository) = (directory.path().join("clone"), Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
@@ -58,7 +60,7 @@ impl Checkout {
         (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
     }
 
-    /// Runs the script, and returns its exit code and the shards that it has started.
+    /// Runs `scripts/check.sh`, and returns its exit code and the numbers of the slow-test shards that it started.
     fn shards(&self, arguments: &str) -> (Option<i32>, Vec<u32>) {
         let (code, output) = self.run(arguments);
         let started = output.lines().filter_map(|line| line.strip_prefix("started ")?.split('/').next()?.parse().ok());
@@ -72,7 +74,7 @@ fn run(stubs: &[(&str, &str)], arguments: &str) -> (Option<i32>, String) {
 
 const NPM: (&str, &str) = ("bin/npm", "true");
 
-/// A Cargo stub whose shard 3 fails while the home directory contains a file named `broken`.
+/// A stub for `cargo` that fails test shard 3 while the home directory contains a file named `broken`.
 const SHARDS: (&str, &str) = (
     "bin/cargo",
     r#"[[ $* =~ hash:([0-9/]+) ]] && echo "started ${BASH_REMATCH[1]}"; [[ $* != *hash:3/* || ! -e ~/broken ]]"#,

@@ -1,15 +1,16 @@
 //! Mutation tests: the simulation must detect every mutant, or else a passing run proves nothing.
 //!
-//! Each mutant breaks one rule of the product (`strongroom_platform::mutant`). Plans tuned to the mutant run with
-//! successive seeds until an invariant is violated, a member panics, or the cluster fails to recover. The same plans
-//! must pass with the mutant disabled, which rules out false positives.
+//! Each mutant is a deliberate bug that breaks one rule of the product (`strongroom_platform::mutant`). Plans tuned to
+//! the mutant run with successive seeds until an invariant is violated, a member panics, or the cluster fails to
+//! recover. The same plans must pass with the mutant disabled, which rules out false positives.
 
 use strongroom_chaos_tests::invariants::InvariantViolation;
 use strongroom_chaos_tests::sites;
 use strongroom_chaos_tests::world::{Plan, World};
 use strongroom_platform::mutant::{Guard, Mutant};
 
-/// Number of seeds after which a mutant counts as having survived.
+/// The number of seeds to try before concluding that the simulation can't detect a mutant (a deliberately injected
+/// bug).
 const SEEDS_MAX: u64 = 1_500;
 /// Number of seeds that are run with the mutant disabled, as a control.
 const CONTROL_SEEDS: u64 = 5;
@@ -32,7 +33,8 @@ const fn is_for_sites(mutant: Mutant) -> bool {
     )
 }
 
-/// Runs the plan tuned to a mutant, and returns the violation, if any. A panic counts as a violation.
+/// Runs the simulation plan that is tuned to expose `mutant`, and returns the invariant violation, if any. A panic
+/// counts as a violation.
 fn broken(mutant: Mutant, seed: u64) -> Option<InvariantViolation> {
     let run = std::panic::catch_unwind(|| {
         if matches!(mutant, Mutant::ReadFenceIgnored | Mutant::UploadFenceIgnored | Mutant::HoldsIgnored) {
@@ -46,7 +48,8 @@ fn broken(mutant: Mutant, seed: u64) -> Option<InvariantViolation> {
     run.unwrap_or_else(|_| Err(InvariantViolation::new("panic", "something panicked".to_owned()))).err()
 }
 
-/// Runs the seeds for a mutant, and describes the violation that killed it, if any.
+/// Simulates successive seeds with `mutant` enabled, and describes the first invariant violation. Returns `None` if the
+/// mutant goes undetected.
 fn killed(mutant: Mutant) -> Option<String> {
     for seed in 0..CONTROL_SEEDS {
         assert_eq!(broken(mutant, seed), None, "seed {seed} without {mutant:?}");

@@ -1,5 +1,5 @@
 //! Runs members as local processes under load while they are killed, paused, partitioned, added, removed or given wrong
-//! clocks. Every history must be linearizable.
+//! clocks. Every history of client operations must be linearizable.
 //!
 //! A failure prints its seed; set `STRONGROOM_PROCESS_SEED` to run the same plan again.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "the helpers of tests are tests too")]

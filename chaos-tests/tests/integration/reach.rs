@@ -3,7 +3,8 @@
 use strongroom_chaos_tests::world::{MS, Plan, World};
 use strongroom_coordinator::member::MemberConfig;
 
-/// The seeds for each topology and leader: one by default, or the first six of `STRONGROOM_SEEDS`.
+/// The seeds to run for each combination of partition topology and initial leader: one seed by default, or the first
+/// six of `STRONGROOM_SEEDS`.
 fn seeds() -> impl Iterator<Item = u64> {
     crate::simulation::seeds().take(if std::env::var_os("STRONGROOM_SEEDS").is_some() { 6 } else { 1 })
 }
@@ -95,7 +96,8 @@ fn slow_a_restarted_region_does_not_expose_entries_stored_only_there() {
     for leader in 0..2 {
         for seed in seeds() {
             let calm = Plan::calm(seed, 60_000 * MS);
-            // Disable flushing, so that a new leader does not know the commit rule until it has committed an entry.
+            // Never flush the state store. A restarted leader then does not know the current commit rule until it has
+            // committed a Raft log entry.
             let (ticks, much) = (u32::MAX, u64::MAX);
             let member =
                 MemberConfig { flush_ticks_max: ticks, flush_rows_max: 10_000, flush_entries_max: much, ..calm.member };

@@ -15,7 +15,8 @@ const SEEDS: std::ops::Range<u64> = 0..10;
 /// A range of this many seeds must cover every kind of fault and command. `scripts/check.sh --full seeds` runs such
 /// ranges.
 const COVERING_SEEDS: usize = 300;
-/// Number of command kinds, besides register writes, that must succeed in a range of `COVERING_SEEDS` seeds.
+/// The number of command kinds that must each succeed at least once in a range of `COVERING_SEEDS` seeds. The
+/// linearizability test's writes are not counted.
 const ACTIONS: usize = 18;
 
 pub(crate) fn seeds() -> std::ops::Range<u64> {
@@ -49,7 +50,8 @@ fn slow_a_fault_free_cluster_needs_few_events_per_virtual_second() {
     println!("{} events without those who ask for more than registers", alone.events);
     assert!(4 * report.events <= 5 * alone.events, "{} events, and {} alone", report.events, alone.events);
     assert!(report.answered > 300, "{report:?}");
-    // Run time depends on the number of events: ticks, heartbeats, their responses, and a few requests' entries.
+    // Bound the number of simulation events, which determines the test's run time. The expected events are ticks,
+    // heartbeats, heartbeat responses, and the Raft log entries of a few requests.
     assert!(report.events < 200 * report.elapsed / (1_000 * MS), "{report:?}");
 }
 
@@ -61,7 +63,7 @@ fn a_seed_always_gives_the_same_run() {
     }
 }
 
-/// If this environment variable is set, the replay test only runs that seed and prints its trace.
+/// The environment variable that makes the replay test run only the given seed and print the resulting trace.
 const REPLAYED: &str = "STRONGROOM_REPLAYED_SEED";
 
 #[test]
@@ -109,8 +111,9 @@ fn slow_the_seeds_cover_small_and_large_event_batches() {
     let batches: Vec<usize> = (0..40).map(largest).collect();
     assert!(batches.contains(&1), "{batches:?}");
     assert!(batches.iter().any(|batch| (2..=8).contains(batch)), "{batches:?}");
-    // Only require more than 8, the limit for medium batches. Few events queue up, because all entries that one event
-    // loop iteration sends to a member travel in a single message.
+    // Require only that some batch has more than 8 events, the limit in plans with medium-sized batches. Few events
+    // queue up, because all Raft log entries that one event loop iteration sends to a member travel in a single
+    // message.
     assert!(batches.iter().any(|batch| *batch > 8), "{batches:?}");
 }
 

@@ -122,7 +122,8 @@ fn libraries_and_roles_are_independent_of_each_other() {
 
 #[test]
 fn no_crate_has_a_large_import_cycle() {
-    // Small cycles are allowed: a type and its parts, such as a connection and its login, can refer to each other.
+    // Small import cycles are allowed, so that closely related modules, such as a connection and its login code, can
+    // refer to each other.
     const MEMBERS_MAX: usize = 3;
     let files = Tree::load().unwrap().rust;
     let roots = files.iter().filter(|file| file.path.ends_with("/src/lib.rs") || file.path.ends_with("/src/main.rs"));
@@ -145,7 +146,7 @@ fn modules_of_the_largest_crates_import_only_earlier_modules() {
 
 #[test]
 fn branches_on_the_kind_of_host_do_not_multiply() {
-    // Lower this whenever a branch is removed.
+    // The number of lines that branch on `has_scheduler()`. Lower it whenever such a branch is removed.
     const SCHEDULER_BRANCHES: usize = 38;
     let files = Tree::load().unwrap().rust;
     let layout = ["is_cluster()", "up_room()", "has_room()", "is_room()", "joined_host()", "HostLayout"];

@@ -1,4 +1,4 @@
-//! Measures the time to place 10,000 sources over 50 sites after the loss of a region.
+//! Measures the time to choose depots for 10,000 sources among 50 sites after the loss of a region.
 //!
 //! Ten regions in five countries have five sites each, with one depot per site. Each source allows three countries,
 //! requires three copies in three regions, and has a snapshot of four packs in its depots.
@@ -82,7 +82,8 @@ fn place(bench: &Bench, depots: &ActiveDepots, number: u64, now: &DepotCondition
     Ok(Placement::among(depots, rows, source, &row, now)?.replicas().into_iter().map(|(depot, _)| depot).collect())
 }
 
-/// Returns the placement time, after checking that every source has three depots outside the lost region.
+/// Returns the time taken to choose depots for all sources. Also checks that every source gets three depots outside the
+/// lost region.
 pub(super) fn measure() -> Result<Duration, Failure> {
     let mut bench = Bench::new()?;
     (0..SITES).try_for_each(|number| add_site(&mut bench, number))?;

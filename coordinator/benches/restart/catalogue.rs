@@ -1,4 +1,5 @@
-//! Builds a catalogue of many snapshots by committing them through the state machine over a store.
+//! Builds a catalogue of many snapshots by applying their commit commands to a state machine that is backed by a state
+//! store.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -35,9 +36,10 @@ use strongroom_platform::disk::{Disk, RealDisk};
 
 /// Number of sources across which the snapshots are spread, as in a large cluster.
 const SOURCES: u64 = 1_000;
-/// Number of changed rows that triggers a flush to the state store, as in a member.
+/// The number of changed state rows that triggers a flush to the state store, as in a real member.
 const FLUSH_ROWS_MAX: usize = 8_000;
-/// Packs that each snapshot adds. Every snapshot after a source's first also drops as many earlier packs.
+/// The number of packs that each snapshot adds. Every snapshot except a source's first also drops the same number of
+/// earlier packs.
 const PACKS_ADDED: u64 = 2;
 const SESSION: ClientSession = ClientSession([7; 16]);
 const CONTRACT: &str = r#"{"rpo_s": 14400, "rto_s": 7200, "retention": {"daily": 7}, "jurisdictions": ["DE"],
@@ -175,7 +177,7 @@ impl CatalogueBuilder {
         };
         let added = sorted(packs(number).collect());
         let added = added.into_iter().map(|pack| AddedPack { pack, bytes: 1 << 20, root: MerkleRoot(hash(number)) });
-        // Two packs are added and two dropped, so the set of packs that a source needs keeps its size.
+        // Two packs are added and two dropped, so the number of packs that a source needs stays constant.
         let dropped = sorted(earlier.into_iter().flat_map(packs).collect());
         let packs = PackDifference { restarts: false, added: added.collect(), dropped };
         let (upload, snapshot) = (UploadId(id(origin)), SnapshotId(id(number)));

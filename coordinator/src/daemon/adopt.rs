@@ -2,7 +2,7 @@
 //!
 //! The steps run in the same order as in `init`. Keys and certificates are created first. The member then runs briefly,
 //! alone and without a socket, to commit its new address and the issued certificates. `config.toml` is written last.
-//! Sources, snapshots and the audit log are preserved, and all registered subjects keep their names.
+//! Sources, snapshots and the audit log are preserved, and all registered hosts and operators keep their names.
 
 use std::path::Path;
 
@@ -16,7 +16,8 @@ use crate::member::Member;
 use crate::state::Command;
 use crate::state::registry::members::PutMember;
 
-/// The settings of the member to adopt, and the registered subjects that need certificates.
+/// The input for converting a room's in-process member into a daemon: the member's settings, and the registered
+/// operator and hosts that need certificates.
 pub struct Adopting {
     /// The member's names and addresses.
     pub settings: Settings,
@@ -26,15 +27,16 @@ pub struct Adopting {
     pub hosts: Vec<SpiffeId>,
 }
 
-/// The result of an adoption.
+/// The result of converting a room's in-process member into a daemon.
 pub struct Adopted {
     /// The trusted root certificates, in PEM.
     pub roots: String,
-    /// The identities of the agents and depots, in the order requested.
+    /// The new identities of the agents and depots, in the order of `Adopting::hosts`.
     pub hosts: Vec<Identity>,
 }
 
-/// Turns a directory that contains only the member's `data` into a daemon's directory.
+/// Converts a room's member into a daemon, by adding keys, certificates and settings to a directory that so far
+/// contains only the member's `data` subdirectory.
 pub async fn adopt(path: &Path, adopting: Adopting, machine: &Machine) -> Result<Adopted, DaemonError> {
     let home = Home::open(path)?;
     let root = RootAuthority::found(&adopting.operator.trust_domain, machine.clock.wall(), machine.entropy.as_ref());
@@ -45,8 +47,10 @@ pub async fn adopt(path: &Path, adopting: Adopting, machine: &Machine) -> Result
     Ok(Adopted { roots: root.certificate_pem(), hosts })
 }
 
-/// Creates an issuer and certificates for a cluster's only member, which must be stopped, and commits the certificates
-/// and the member's address. Returns the hosts' identities.
+/// Creates an issuer under `root` and issues certificates with it, then commits the certificates and the member's
+/// address to the cluster's state. Returns the hosts' identities.
+///
+/// The member must be stopped, and must be the only member of its cluster.
 pub(super) async fn certify_under(
     root: &RootAuthority,
     home: &Home,
@@ -65,8 +69,9 @@ pub(super) async fn certify_under(
     Ok(hosts)
 }
 
-/// Issues new certificates to hosts whose old ones expired too long ago to be renewed, using the issuer of a stopped
-/// member. That member must be the only one in its cluster, because it commits the certificates alone.
+/// Uses a stopped member's issuer to issue new certificates to hosts whose certificates expired too long ago to be
+/// renewed. The cluster must have no other members, because this member commits the new certificates without contacting
+/// any peer.
 pub async fn certify(path: &Path, hosts: Vec<SpiffeId>, machine: &Machine) -> Result<Vec<Identity>, DaemonError> {
     let home = Home::open(path)?;
     let settings = home::settings(&home)?;

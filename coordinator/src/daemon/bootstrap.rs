@@ -33,7 +33,7 @@ pub struct BootstrapOptions {
     pub trust_domain: String,
     /// A country's code, or the name of a group of countries.
     pub jurisdiction: String,
-    /// The countries in that group. Empty for a single country.
+    /// The countries in the group that `jurisdiction` names. Empty if `jurisdiction` is a single country.
     pub countries: Vec<String>,
     /// The name of the first site. Defaults to the region's name.
     pub site: Option<String>,
@@ -52,7 +52,7 @@ pub struct Bootstrapped {
     pub operator: SpiffeId,
 }
 
-/// The parameters, validated before anything is written.
+/// The validated form of `BootstrapOptions`. Validation happens before anything is written to disk.
 struct Checked {
     trust_domain: TrustDomain,
     region: Region,
@@ -96,7 +96,8 @@ fn check(beginning: &BootstrapOptions) -> Result<Checked, DaemonError> {
     };
     let spiffe = |option: &'static str| move |source| DaemonError::Name { option, source };
     let region_name = word("--region", &settings.region)?;
-    // Without a list of countries, the name is that of a country or a built-in group, and is case-insensitive.
+    // Without a list of countries, the jurisdiction must name a country or a built-in country group, and is
+    // case-insensitive.
     let built_in =
         built_in_group(&beginning.jurisdiction.to_ascii_lowercase()).filter(|_| beginning.countries.is_empty());
     let jurisdiction = JurisdictionName::new(&match built_in {
@@ -147,7 +148,7 @@ fn commands(checked: &Checked, member: MemberId, keys: &Keys) -> Result<Vec<Comm
         PutRegion { name: checked.region_name.clone(), jurisdiction: checked.jurisdiction.name.clone() }.into(),
         PutSite { name: checked.site.clone(), region: checked.region_name.clone() }.into(),
         PutMember { member, details: checked.details.clone() }.into(),
-        // A certificate can be recorded only for a registered subject.
+        // Register the operator first, because the cluster records certificates only for registered identities.
         AddOperator { name: checked.operator.clone(), subject, roles }.into(),
     ];
     commands.extend(notes([&keys.own, &keys.operator])?);

@@ -1,7 +1,8 @@
 //! `coordinator issuer …`: signing with the offline root key.
 //!
-//! A member's issuer is created in three steps: the member writes a request, the holder of the root key signs it, and
-//! the member combines the certificate with its key. Each step reads and writes files; none uses the network.
+//! A member's issuer is created in three steps: the member writes a certificate signing request, the holder of the root
+//! key signs it, and the member combines the certificate with the issuer's private key. Each step reads and writes
+//! files; none uses the network.
 //!
 //! This module also provides emergency access when no operator can log in: the holder of the root key issues an
 //! operator certificate. The root signs only issuers, so a temporary issuer is created for this one signature, and its
@@ -23,7 +24,7 @@ use strongroom_platform::tls::{
 use super::home;
 use super::{DaemonError, Machine};
 
-/// Directory of the key that is waiting for its certificate.
+/// The directory that holds a new issuer's private key until the signed certificate is installed.
 const PENDING: &str = "identity/issuer";
 
 /// Generates a key for the member's issuer, and returns the issuer's id and the certificate signing request. Repeated
@@ -34,12 +35,13 @@ pub fn request(path: &Path) -> Result<(SpiffeId, String), DaemonError> {
     Ok((pending.id().clone(), pending.request().to_pem()))
 }
 
-/// Signs a request with the root key and returns the certificate.
+/// Signs an issuer's certificate signing request with the root key and returns the certificate.
 ///
 /// # Errors
 ///
-/// Fails if the request names an id other than `issuer`, which the signer obtains from the member separately. Otherwise
-/// a request swapped in transit would turn an attacker's key into an issuer.
+/// Fails if the request names an id other than `issuer`. The holder of the root key obtains that id from the member,
+/// separately from the request. Without this check, a request swapped in transit would turn an attacker's key into an
+/// issuer.
 pub fn sign(root_pem: &str, request_pem: &str, issuer: &SpiffeId, machine: &Machine) -> Result<String, DaemonError> {
     let root = RootAuthority::from_pem(root_pem, root_pem).map_err(DaemonError::Authority)?;
     let request = CertificateRequest::from_pem(request_pem).map_err(HostError::Request)?;
@@ -52,8 +54,8 @@ pub fn sign(root_pem: &str, request_pem: &str, issuer: &SpiffeId, machine: &Mach
     certificate.map_err(DaemonError::Authority)
 }
 
-/// Installs the signed certificate. A running member that had no issuer needs a restart. The next request generates a
-/// new key.
+/// Installs the signed issuer certificate. If the member is running and had no issuer before, it needs a restart. The
+/// next call to `request` generates a new key.
 pub fn install(path: &Path, certificate_pem: &str) -> Result<(), DaemonError> {
     let home = Home::open(path)?;
     let id = issuer_of(home.identity(home::OWN)?.id());
@@ -66,11 +68,12 @@ pub fn install(path: &Path, certificate_pem: &str) -> Result<(), DaemonError> {
     Ok(home.forget_pending(PENDING)?)
 }
 
-/// Signs the request of an operator whose key is stored elsewhere. Also returns the requested id, for the signer to
-/// check.
+/// Signs an operator's certificate signing request; the private key is stored elsewhere. Also returns the requested id,
+/// for the holder of the root key to check.
 ///
-/// The cluster has no record of this certificate and will not renew it, so the operator must get another with a token
-/// within its 12 hours. It grants access only if the id is registered and not on the deny-list.
+/// The certificate is valid for 12 hours. The cluster has no record of it and will not renew it, so within that time
+/// the operator must get a regular certificate with a join token. The certificate grants access only if the id is
+/// registered and not on the deny-list.
 pub fn operator(
     root_pem: &str,
     request: &CertificateRequest,

@@ -11,14 +11,15 @@
 //! └──────── a majority agrees, or no decision within ten seconds ◄────────────────────────────┘ agrees
 //! ```
 //!
-//! This module chooses the time source; [`watch`] polls the peers. While a jump is undecided, or the majority disagrees
-//! with the machine, time advances from the last reading by the monotonic clock. A jump is measured from the last
-//! decided reading, so many small steps add up to one jump. Nothing persists across a restart. No guarantee of the
-//! cluster depends on this clock, because the state uses cluster time.
+//! This module chooses the time source; [`watch`] polls the peers. While no vote has confirmed or rejected a jump, or
+//! the majority disagrees with the machine, time advances from the last reading by the monotonic clock. A jump is
+//! measured from the last reading that was accepted by a vote or its timeout, so many small steps add up to one jump.
+//! Nothing persists across a restart. No guarantee of the cluster depends on this clock, because the replicated state
+//! uses cluster time.
 //!
-//! **A reported time before the start of this member's own certificate is ignored.** The poll accepts expired peer
-//! certificates, so an attacker who has the key of a long-expired issuer can answer too. This rule stops the attacker
-//! from setting the clock back by more than the lifetime of one certificate.
+//! **A peer's time is ignored if it is earlier than the start of validity of this member's own certificate.** The poll
+//! accepts expired peer certificates, so an attacker who has the key of a long-expired issuer can answer too. This rule
+//! stops the attacker from setting the clock back by more than the lifetime of one certificate.
 
 mod vote;
 pub mod watch;
@@ -33,9 +34,11 @@ use tokio::sync::watch as channel;
 
 use vote::{PeerTime, Reading, VoteResult, check_clock, distance};
 
-/// Two clocks agree if they differ by less than this. A smaller adjustment is followed immediately.
+/// Two clocks agree if they differ by less than this. A smaller step of the machine's clock is accepted immediately,
+/// without asking the other voters.
 const TOLERANCE: Duration = Duration::from_mins(1);
-/// Maximum time to wait for a vote on a jump. An expired certificate may be accepted for this much longer.
+/// The maximum time to wait for the voters to confirm or reject a jump of the machine's clock. The jump is ignored
+/// meanwhile, so an expired certificate may be accepted for this much longer.
 const UNDECIDED_MAX: Duration = Duration::from_secs(10);
 
 /// The machine's clocks, with the wall time corrected when a majority of voters disagrees with it.
@@ -47,12 +50,13 @@ pub struct MemberClock {
 }
 
 struct State {
-    /// The last reading returned.
+    /// The wall time that `MemberClock` last returned to a caller.
     last: Reading,
-    /// The last reading accepted, by a vote or after the vote timed out.
+    /// The last clock reading that was accepted, either by a vote among the members or because the vote timed out.
+    /// Clock jumps are measured from this reading.
     decided: Reading,
     time_source: TimeSource,
-    /// Whether the warning that peers report an impossible time has been logged.
+    /// Whether a warning has been logged that peers report a time from before this member's certificate became valid.
     has_warned: bool,
 }
 
@@ -61,9 +65,9 @@ struct State {
 enum TimeSource {
     /// The machine's clock.
     Machine,
-    /// The machine's clock has jumped, and no vote has confirmed or rejected the new time yet.
+    /// The machine's clock has jumped, and a majority of voters has not yet confirmed or rejected the new time.
     Jumped { since: MonotonicTime },
-    /// The majority's time, because the machine's clock is wrong.
+    /// The time on which a majority of voters agrees. It is used because the machine's clock is wrong.
     Majority,
 }
 
@@ -86,12 +90,13 @@ impl MemberClock {
         &self.machine
     }
 
-    /// The known offset of the machine's clock.
+    /// The absolute difference between the corrected wall time and the machine's wall clock.
     pub(super) fn error(&self) -> Duration {
         distance(self.wall(), self.machine.wall())
     }
 
-    /// Waits for the first decisive vote, or for `UNDECIDED_MAX` if the peers are unreachable.
+    /// Waits until a majority of voters has first confirmed or rejected this machine's time. Gives up after
+    /// `UNDECIDED_MAX` if the peers are unreachable.
     pub(super) async fn wait_for_first_vote(&self) {
         let mut was_asked = self.was_asked.subscribe();
         let asked = was_asked.wait_for(|was_asked| *was_asked);
@@ -99,13 +104,16 @@ impl MemberClock {
     }
 
     fn time_source(&self) -> TimeSource {
-        // Reading the clock is what detects a jump.
+        // Call `wall` for its side effect: it detects a clock jump and updates `time_source`.
         self.wall();
         self.state().time_source
     }
 
-    /// Applies the times that other voters report. `voters` counts this member if it is a voter. If no majority of the
-    /// machine clocks agrees, the peers' corrected times are used, since those predate the clock faults.
+    /// Confirms or corrects this member's clock from the times that the other voters report. The count `voters`
+    /// includes this member if it is a voter.
+    ///
+    /// If no majority of the uncorrected machine clocks agrees, the vote uses the peers' corrected times instead. Those
+    /// times continue from readings taken before the machine clocks went wrong.
     fn apply_vote(&self, voters: usize, is_voter: bool, peer_times: &[PeerTime]) -> VoteResult {
         self.wall();
         let (at, wall) = (self.machine.monotonic(), self.machine.wall());
@@ -219,7 +227,7 @@ mod tests {
         WallTime(time.0 + seconds * 1_000_000)
     }
 
-    /// The report of a peer with the given machine time and corrected time.
+    /// Builds a peer's answer to a clock poll, with uncorrected time `machine` and corrected time `member`.
     fn peer_time(clock: &MemberClock, machine: WallTime, member: WallTime) -> PeerTime {
         let reading = |wall| Reading { at: clock.monotonic(), wall };
         PeerTime { machine: reading(machine), member: reading(member) }
@@ -246,7 +254,7 @@ mod tests {
             assert!(distance(clock.wall(), NOON) < TOLERANCE, "{:?}", clock.wall());
         }
         assert!(matches!(clock.time_source(), TimeSource::Jumped { .. }));
-        // Later steps are measured from the time that the vote confirmed.
+        // Once a vote has confirmed the time, later clock adjustments are measured from the confirmed time.
         let now = after(NOON, 99 * 50);
         assert_eq!(clock.apply_vote(3, true, &[reading(&clock, now)]), VoteResult::Right);
         machine.set_wall(after(now, 50));
@@ -263,10 +271,12 @@ mod tests {
         machine.set_wall(months_ago);
         assert_eq!(clock.apply_vote(3, true, &both), VoteResult::None, "even if the machine agrees");
         assert_eq!(clock.wall(), NOON);
-        // The peers' corrected times still count while the jump of their machine clocks is undecided.
+        // The peers' machine clocks have jumped, but their corrected times have not followed yet. The corrected times
+        // still count in the vote.
         let jumped = peer_time(&clock, months_ago, NOON);
         assert_eq!(clock.apply_vote(3, true, &[jumped, jumped]), VoteResult::Wrong(NOON));
-        // Certificates are backdated by five minutes.
+        // Certificates are backdated by five minutes, so peers may report a time shortly before this member's
+        // certificate was issued.
         let before = [reading(&clock, after(NOON, -200)), reading(&clock, after(NOON, -200))];
         assert_eq!(clock.apply_vote(3, true, &before), VoteResult::Wrong(after(NOON, -200)));
     }

@@ -71,9 +71,9 @@ pub enum DaemonError {
     /// `issuer renew` did not reach all members.
     #[error("not renewed: {}. {}", pending.join("; "), done.join(" "))]
     IssuersPending {
-        /// Each of those members, with the cause.
+        /// Each member whose issuer was not renewed, with the cause.
         pending: Vec<String>,
-        /// The steps that succeeded.
+        /// Descriptions of the renewal steps that succeeded.
         done: Vec<String>,
     },
     /// A name is not valid in a certificate.

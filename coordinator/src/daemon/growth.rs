@@ -1,8 +1,9 @@
 //! The leader's task that adds registered members to the Raft group.
 //!
-//! The task compares the registry with the Raft configuration and performs the next missing step, so a new leader
-//! continues wherever the old one stopped. Its only state is how long each learner has been unresponsive, which each
-//! leader counts from zero on the monotonic clock. The state machine itself puts removed members on the deny-list.
+//! The task compares the members registered in the cluster's state with the Raft configuration and performs the next
+//! missing step, so a new leader continues wherever the old one stopped. The task's only state is how long each learner
+//! has been unresponsive. Each new leader counts that time from zero on the monotonic clock. The state machine itself
+//! puts removed members on the deny-list.
 //!
 //! ```text
 //! registered by a token ──► learner ──► caught up ──► voter
@@ -25,8 +26,9 @@ use crate::state::{Rows, query};
 
 /// Interval between checks for a pending membership change.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a learner may be unresponsive. It is generous because an operator starts the member by hand after joining.
-/// It is finite because a learner that never starts burdens the leader forever and leaves a valid certificate on disk.
+/// How long a learner may be unresponsive before it is removed. The limit is generous because an operator starts a new
+/// member by hand after `join`. A limit is needed because a learner that never starts would burden the leader forever
+/// and leave a valid certificate on disk.
 const LEARNER_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// When each unresponsive learner was first seen to be inactive.
@@ -45,7 +47,7 @@ impl UnresponsiveLearners {
     }
 }
 
-/// Reconciles the Raft configuration with the registry until the engine stops.
+/// Keeps the Raft configuration in line with the members registered in the cluster's state, until the engine stops.
 pub(super) async fn reconcile_members(engine: Engine, clock: Arc<dyn Clock>) {
     let mut silence = UnresponsiveLearners::default();
     loop {
@@ -76,7 +78,8 @@ pub(super) async fn reconcile_members(engine: Engine, clock: Arc<dyn Clock>) {
     }
 }
 
-/// Returns the learners and whether each is active. Empty during a membership change, so that none is removed then.
+/// Returns the learners and whether each is active. Returns an empty list during a membership change, so that no
+/// learner is removed as unresponsive meanwhile.
 fn learners(member: &Member) -> Vec<(MemberId, bool)> {
     let (configuration, progress) = (member.machine().configuration(), member.group().progress());
     if configuration.is_joint() {
@@ -87,7 +90,7 @@ fn learners(member: &Member) -> Vec<(MemberId, bool)> {
 }
 
 /// Returns the next membership change that is needed and possible; Raft makes one change at a time. A caught-up learner
-/// is promoted before another is added, because each learner costs the leader a copy of the log.
+/// is promoted before another learner is added, because the leader has to send each learner a copy of the Raft log.
 pub fn next_change(member: &Member) -> Option<Change> {
     let (rows, configuration) = (member.machine().rows(), member.machine().configuration());
     if configuration.is_joint() {
@@ -106,7 +109,7 @@ pub fn next_change(member: &Member) -> Option<Change> {
     .or(joining)
 }
 
-/// Visits the member rows until `look` returns a value.
+/// Calls `look` with each registered member's state row, and returns the first result that is `Some`.
 fn for_each_row<T>(rows: &Rows, mut look: impl FnMut(MemberId, &MemberRow) -> Option<T>) -> Option<T> {
     let mut after = None;
     loop {
@@ -121,7 +124,8 @@ fn for_each_row<T>(rows: &Rows, mut look: impl FnMut(MemberId, &MemberRow) -> Op
     }
 }
 
-/// Whether a learner is active and has started to replicate the log. One that never started must not block the others.
+/// Whether a learner is active and has started to replicate the Raft log. A learner that never started must not keep
+/// other members from joining.
 fn is_replicating(member: &Member, id: MemberId) -> bool {
     member.group().progress().iter().any(|it| it.member == id && it.is_active && it.matched.0 > 0)
 }

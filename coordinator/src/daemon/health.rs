@@ -1,7 +1,7 @@
 //! A member's health and metrics endpoints.
 //!
-//! A member is alive while its thread responds. It is ready while it belongs to a cluster that has a leader, and
-//! accepts clients.
+//! A member is alive while its thread responds. A member is ready while it accepts clients and its cluster has a
+//! leader.
 
 mod liveness;
 mod metrics;
@@ -28,11 +28,12 @@ use metrics::{MetricInputs, Metrics};
 use sources::{LOOKUP_BATCH, SOURCES_MAX, add_details, select_sources};
 use syncs::Syncs;
 
-/// Timeout for inspecting the member on its thread.
+/// How long a health or metrics request waits for the member's thread to respond.
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The response when that inspection times out.
+/// The response text when the member's thread does not respond within `INSPECT_TIMEOUT`.
 const STUCK: &str = "the member does not answer";
-/// Maximum number of concurrent inspections. Further requests fail and must be retried.
+/// The maximum number of health and metrics requests that may query the member's thread at once. Further requests fail
+/// and must be retried.
 const READERS_MAX: usize = 4;
 
 /// The data sources of the health and metrics pages.
@@ -52,7 +53,7 @@ pub struct Pages {
 }
 
 impl Pages {
-    /// Creates the pages of a running member.
+    /// Creates the health and metrics pages of a running member.
     pub fn of(running: &Running, clock: Arc<dyn Clock>) -> Self {
         Self {
             engine: running.engine().clone(),
@@ -69,22 +70,22 @@ impl Pages {
         }
     }
 
-    /// Adds the remaining lifetime of the member's issuer, if it has one.
+    /// Sets the issuer certificate whose remaining lifetime the metrics report. `None` if the member has no issuer.
     pub(super) fn with_issuer(self, issuer: Option<Arc<Certifier>>) -> Self {
         Self { issuer, ..self }
     }
 
-    /// Adds the offset of the machine's clock.
+    /// Sets the member's corrected clock, so that the metrics can report how far off the machine's clock is.
     pub(super) fn with_member_clock(self, clock: Arc<MemberClock>) -> Self {
         Self { member_clock: Some(clock), ..self }
     }
 
-    /// Adds the member's own certificate.
+    /// Sets the TLS transport, so that the metrics can report on the member's own certificate.
     pub(super) fn with_certificate(self, transport: Arc<Transport>) -> Self {
         Self { transport: Some(transport), ..self }
     }
 
-    /// Adds the latency of log syncs.
+    /// Sets the histogram of Raft log fsync latencies that the metrics report.
     pub(super) fn with_syncs(self, syncs: Syncs) -> Self {
         Self { syncs, ..self }
     }

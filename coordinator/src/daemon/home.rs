@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 use super::DaemonError;
 use super::settings::Settings;
 
-/// The directory of the member's own identity.
+/// The subdirectory that holds the member's own certificate and key.
 pub const OWN: &str = "identity";
 /// The certificate and key of the member's issuer, in its identity directory.
 const ISSUER: &str = "identity/issuer.pem";
@@ -28,7 +28,7 @@ pub fn write_settings(home: &Home, settings: &Settings) -> Result<(), DaemonErro
     Ok(home.write_settings(settings)?)
 }
 
-/// Writes the root's certificate and key, which the operator should then move offline.
+/// Writes the root CA's certificate and key, which the operator should then move offline.
 pub fn write_root(home: &Home, root: &RootAuthority) -> Result<(), DaemonError> {
     Ok(home.write(ROOT_KEY, &root_file(root))?)
 }

@@ -1,8 +1,8 @@
-//! Initial setup of a member before it is reachable: its keys and its first log entries.
+//! Initial setup of a member before it is reachable: its keys and its first Raft log entries.
 //!
-//! Shared by bootstrap, adoption and recovery. The root signs the member's issuer, which then signs certificates for
-//! the member and its operator. The member then runs briefly, alone and without a socket, so that its initial state
-//! goes through the log like every later change.
+//! Used when bootstrapping a cluster, converting a room's member into a daemon, and forcing a new cluster. The root CA
+//! signs the member's issuer, which then signs certificates for the member and its operator. The member then runs
+//! briefly, alone and without a socket, so that its initial state goes through the log like every later change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,12 +27,13 @@ use crate::state::cluster::session::OpenSession;
 use crate::state::enrolment::issuance::IssuanceBasis;
 use crate::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp};
 
-/// Tick interval while the member runs alone. It elects itself within 200 ms.
+/// The Raft tick interval during initial setup, when the member runs without peers. At this rate the member elects
+/// itself leader within 200 ms.
 const TICK: Duration = Duration::from_millis(10);
 /// Timeout for the single-member cluster to commit its initial commands.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The initial keys of a member's directory.
+/// The keys and certificates with which a new member's directory starts.
 pub(super) struct Keys {
     pub(super) issuer: Issuer,
     pub(super) own: Identity,
@@ -40,7 +41,7 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// Generates the keys for a member in a region and for an operator.
+    /// Generates keys and certificates for a member, the member's issuer and an operator.
     pub(super) fn make(
         root: &RootAuthority,
         (member, region): (MemberId, &Region),
@@ -80,14 +81,15 @@ pub(super) fn leaf(issuer: &Issuer, id: SpiffeId, machine: &Machine) -> Result<I
     Ok(pending.into_identity(chain).map_err(|source| HostError::Identity { path, source })?)
 }
 
-/// Returns the commands that record bootstrap certificates, which are issued without a token or an earlier certificate.
+/// Returns the commands that record the initial certificates in the cluster's state. Unlike later certificates, these
+/// are issued without a join token or a previous certificate.
 pub(super) fn notes<'a>(certified: impl IntoIterator<Item = &'a Identity>) -> Result<Vec<Command>, DaemonError> {
     let notes = certified.into_iter().map(|it| note_of(it.chain(), IssuanceBasis::Founding).map(Command::from));
     let notes = notes.collect::<Option<Vec<_>>>();
     Ok(notes.ok_or(HostError::Senseless { what: "failed to record a certificate" })?)
 }
 
-/// Runs the member alone until it has committed `commands`.
+/// Runs the member without peers or a socket until it has committed `commands`.
 pub(super) async fn commit_alone(
     home: &Home,
     member: Member,

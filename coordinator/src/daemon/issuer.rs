@@ -1,4 +1,4 @@
-//! Keeps the members' issuer certificates, and the root's, from expiring.
+//! Renews the members' issuer certificates and the root certificate before they expire.
 //!
 //! ```text
 //!   root key on a member ──► keeper ──┐

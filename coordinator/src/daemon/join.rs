@@ -1,9 +1,10 @@
 //! `coordinator join`: creates a member from a directory and a join token.
 //!
-//! The steps, in order: trust the root that the token pins; create the data directory and member id; generate the key
-//! and store it as pending; redeem the token with a certificate request for that id; write `config.toml`. An
-//! interrupted join can be repeated in the same directory while the token is valid, and reuses the id and key. Once the
-//! token has expired, the cluster no longer accepts the id, so the directory must be emptied to join as a new member.
+//! The steps, in order: trust the root certificate that the token pins; create the data directory and member id;
+//! generate the key and store it until its certificate arrives; redeem the token with a certificate request for that
+//! id; write `config.toml`. An interrupted join can be repeated in the same directory while the token is valid, and
+//! reuses the id and key. Once the token has expired, the cluster no longer accepts the id, so the directory must be
+//! emptied to join as a new member.
 
 use std::path::Path;
 
@@ -26,7 +27,7 @@ pub struct Joining {
     pub token: JoinToken,
     /// Addresses of existing members.
     pub endpoints: Vec<String>,
-    /// Names and addresses. The region comes from the token.
+    /// The new member's name and addresses. The member's region comes from the join token instead.
     pub settings: Settings,
 }
 
@@ -68,7 +69,7 @@ pub async fn join(path: &Path, joining: Joining, machine: &Machine) -> Result<Me
     Ok(identity)
 }
 
-/// Creates the data directory of a member that will join the described cluster.
+/// Creates the data directory of a member that will join the cluster in `description`.
 fn make(
     home: &Home,
     description: &Description,

@@ -12,18 +12,20 @@ use crate::server::listen::IssuanceListenerConfigs;
 /// The roles that may connect to a member.
 const CLIENTS: [Role; 4] = [Role::Coordinator, Role::Agent, Role::Depot, Role::Operator];
 
-/// The main listener, for clients with a valid certificate and for other members.
+/// Returns the TLS configuration of the main listener, which accepts other members, and clients with a valid
+/// certificate.
 pub fn door(transport: &Transport) -> Result<Arc<ServerConfig>, HostError> {
     transport.server(transport.expect(&CLIENTS).with_grace_for_members(), ALPN)
 }
 
-/// The listeners for enrolment and certificate renewal.
+/// Returns the TLS configurations of the listeners for enrolment and certificate renewal.
 pub fn desk_doors(transport: &Transport) -> Result<IssuanceListenerConfigs, HostError> {
     // The renewal service, not TLS, checks the certificate's validity dates, because a failed handshake can't tell the
     // client what to do.
     let renewal = transport.server(transport.expect(&CLIENTS).whenever(), RENEWAL_ALPN)?;
     let (own, clock) = (Arc::clone(&transport.own), Arc::clone(&transport.clock));
-    // During a root rotation, tokens pin the first root in the file.
+    // While the root CA is being rotated, the trust bundle has several root certificates. Join tokens pin the first of
+    // them.
     let root = transport.bundle.certificates().first().cloned();
     let root = root.ok_or(HostError::Senseless { what: "no root certificate was found" })?;
     let enrolment = enrolment_server_config(own, root, clock, &[ENROLMENT_ALPN]).map_err(HostError::Tls)?;

@@ -1,8 +1,9 @@
 //! The daemon process: its runtime, its signals and the output of its commands.
 //!
 //! A panic on any thread aborts the process, and the next process reopens the member from disk. There are two
-//! exceptions. redb panics on a corrupt state file; that is not a bug, and the caller receives it as an error. A
-//! console in the same process catches the panics of its own threads, which access the member only as clients.
+//! exceptions. First, redb panics on a corrupt state file; such a panic is not a bug, and the caller receives it as an
+//! error. Second, a web console in the same process catches the panics of its own threads, which access the member only
+//! as clients.
 
 use std::path::Path;
 
@@ -59,7 +60,8 @@ pub fn prepare() {
     raise_descriptors();
 }
 
-/// Makes a panic end the process, unless it is in one of the console's workers.
+/// Installs a panic hook that aborts the process. Panics in the web console's worker threads and redb's panics on a
+/// corrupt file are only logged.
 pub fn abort_on_panic() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -68,8 +70,8 @@ pub fn abort_on_panic() {
             return;
         }
         if strongroom_host::console::is_worker() {
-            // This log target is enabled for every daemon role, so the panic is logged, even on a host without a
-            // member.
+            // Use the console's log target, which is enabled for every daemon role. The panic is then logged even on a
+            // host that runs no coordinator member.
             tracing::error!(target: "strongroom_console", %panic, "internal error in a page or job of the console");
             return;
         }
@@ -180,7 +182,8 @@ mod tests {
     use std::process::Command;
     use std::thread;
 
-    /// The hook is global, so the test runs itself in a child process, with the name of a thread in this variable.
+    /// The environment variable that names the thread that should panic. The panic hook is process-wide, so the test
+    /// reruns itself in a child process with this variable set.
     const THREAD: &str = "STRONGROOM_TEST_PANICKING_THREAD";
 
     #[test]

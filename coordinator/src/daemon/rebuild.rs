@@ -1,7 +1,8 @@
-//! Replaces the lost state of a cluster's only member, in the same directory and under the same root.
+//! Replaces the lost state of a cluster's only member, in the same directory and under the same root CA.
 //!
-//! The new state belongs to a new member, which needs certificates of its own. A marker file records that they are
-//! missing until [`certify_rebuilt`] has issued them, so an interrupted rebuild continues at the next start.
+//! The new state belongs to a new member, which needs certificates of its own. A marker file records that the
+//! certificates are missing until [`certify_rebuilt`] has issued them, so an interrupted rebuild continues at the next
+//! start.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,13 +20,15 @@ use crate::member::{Member, MemberConfig, RecoveredState};
 use crate::server::Engine;
 use crate::state::base::rows::RawRows;
 
-/// The file that stores the number of members. It is kept outside the state, so that it survives the loss of the state.
+/// The file that stores the number of members in the cluster. The number is kept outside the state store, so that it is
+/// still known if the state is lost.
 const MEMBER_COUNT: &str = "member-count";
-/// The marker file. It is non-empty while the directory still has the certificates of the replaced member.
+/// The marker file of an unfinished state rebuild. It is non-empty while the directory still has the certificates of
+/// the member that the rebuild replaced.
 const UNCERTIFIED: &str = "uncertified";
 const COUNT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Keeps the saved number of members current. A failed write is retried.
+/// Rewrites the `MEMBER_COUNT` file whenever the number of members changes. A failed write is retried.
 pub(super) async fn save_member_count(home: Home, engine: Engine) {
     let mut saved = member_count(&home);
     loop {
@@ -39,12 +42,14 @@ pub(super) async fn save_member_count(home: Home, engine: Engine) {
     }
 }
 
-/// The number of members when the daemon last ran; `None` if it ran an earlier release, which did not save the number.
+/// Returns the number of members that the cluster had when the daemon last ran. Returns `None` if that daemon was from
+/// an earlier release, which did not save the number.
 pub fn member_count(home: &Home) -> Option<usize> {
     home.read_if_there(MEMBER_COUNT).ok()??.trim().parse().ok()
 }
 
-/// Creates a member on an empty disk from the rows of a state backup, with the name and address in `home`.
+/// Creates a member on an empty disk from a backup of the coordinator's state. The member's name and address come from
+/// the settings in `home`.
 pub fn from_backup<E: std::error::Error + Send + Sync + 'static>(
     home: &Home,
     disk: &Arc<dyn Disk>,
@@ -58,7 +63,8 @@ pub fn from_backup<E: std::error::Error + Send + Sync + 'static>(
     created.map(drop).map_err(DaemonError::Refound)
 }
 
-/// Records that the state is about to be replaced.
+/// Writes the marker file that makes the next start issue new certificates. Called before the member's state is
+/// replaced.
 pub fn mark_uncertified(home: &Home) -> Result<(), HostError> {
     home.write(UNCERTIFIED, "The state was rebuilt. The next start issues new certificates.\n")
 }
@@ -68,7 +74,8 @@ pub fn is_uncertified(home: &Home) -> Result<bool, HostError> {
     Ok(home.read_if_there(UNCERTIFIED)?.is_some_and(|text| !text.is_empty()))
 }
 
-/// Issues certificates to the new member, its first operator and the daemons in `hosts`, with the root key in `home`.
+/// After a state rebuild, uses the root key in `home` to issue certificates to the new member, its first operator and
+/// the daemons in `hosts`.
 pub async fn certify_rebuilt(home: &Home, hosts: &[Home], machine: &Machine) -> Result<(), DaemonError> {
     super::issuer::keeper::renew_stopped(home, machine)?;
     let pem = Zeroizing::new(home.read(home::ROOT_KEY)?);

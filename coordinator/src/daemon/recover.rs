@@ -1,4 +1,5 @@
-//! `coordinator recover`: creates the first member of a new epoch from the surviving state of the old one.
+//! `coordinator recover`: forces a new cluster (a new cluster epoch) by creating its first member from the old
+//! cluster's surviving state.
 //!
 //! All validation against the old state happens before anything is written. The member is created next, then its keys
 //! and certificates, for which the root key is needed. The member then runs briefly, alone and without a socket, to
@@ -6,7 +7,7 @@
 //! before a retry. The old state is only read.
 //!
 //! The first operator of the new cluster must be registered in the old state, and gets a new certificate for the same
-//! id. Members of the old epoch can never be part of the new one: their hosts join again from empty directories.
+//! id. Members of the old cluster can never be part of the new cluster: their hosts join again from empty directories.
 
 use std::path::Path;
 
@@ -22,7 +23,7 @@ use crate::state::registry::members::MemberDetails;
 use crate::state::registry::operators::{OperatorRole, OperatorRow};
 use crate::state::{Rows, Unreadable, query};
 
-/// The parameters of a new epoch's first member, validated against the old state.
+/// The parameters for the first member of a forced new cluster, validated against the old cluster's state.
 pub struct Successor {
     root: RootAuthority,
     settings: Settings,
@@ -30,7 +31,7 @@ pub struct Successor {
     operator: SpiffeId,
 }
 
-/// The result of a recovery.
+/// The result of `coordinator recover`.
 #[derive(Clone, Debug)]
 pub struct Recovered {
     /// The ids of the cluster and its member.
@@ -40,8 +41,9 @@ pub struct Recovered {
 }
 
 impl Successor {
-    /// Validates the new member's settings, the operator, and that the root is of the old cluster's trust domain. If
-    /// `operator` is `None`, the state must have exactly one operator. `root_pem` is the root's certificate and key.
+    /// Validates the new member's settings and operator against the old cluster's state, and checks that the root CA
+    /// belongs to that cluster's trust domain. If `operator` is `None`, the state must have exactly one operator.
+    /// `root_pem` is the root CA's certificate and key.
     pub fn check(rows: &Rows, settings: Settings, operator: Option<&str>, root_pem: &str) -> Result<Self, DaemonError> {
         let root = RootAuthority::from_pem(root_pem, root_pem).map_err(DaemonError::Authority)?;
         let details = details(&settings)?;
@@ -61,7 +63,7 @@ impl Successor {
         Ok(Self { root, settings, details, operator })
     }
 
-    /// The given root certificate, in PEM.
+    /// Returns the root certificate that was passed to `check`, in PEM.
     pub fn root_certificate(&self) -> String {
         self.root.certificate_pem()
     }
@@ -71,7 +73,7 @@ impl Successor {
         &self.operator
     }
 
-    /// Creates the first member of the new epoch in an empty directory, from the rows of the old state.
+    /// Creates the first member of the forced new cluster in an empty directory, from the old cluster's state rows.
     pub async fn begin<E>(
         self,
         path: &Path,
@@ -112,7 +114,8 @@ pub(super) fn details(settings: &Settings) -> Result<MemberDetails, DaemonError>
     })
 }
 
-/// Looks up the named operator, or else the only one. It must have the operator role.
+/// Looks up the operator named `wanted`, or the cluster's only operator if `wanted` is `None`. The operator must have
+/// the role `OperatorRole::Operator`.
 fn operator_of(rows: &Rows, wanted: Option<&str>) -> Result<(Name, OperatorRow), DaemonError> {
     let is_able = |row: &OperatorRow| row.roles.contains(&OperatorRole::Operator);
     if let Some(wanted) = wanted {

@@ -1,10 +1,10 @@
 //! Renews this member's certificate once half of its lifetime has passed.
 //!
-//! A member with an issuer signs its own certificate, which is recorded like any other. A member without one sends a
-//! request to another member. So does a member whose issuer has expired or would not cover a full certificate lifetime;
-//! only if no other member signs does it issue itself a shorter certificate, which expires with the issuer. The
-//! `issuer` module warns of an issuer's expiry weeks ahead. The new key is generated locally, and the key and
-//! certificates are written together before use.
+//! A member with an issuer signs its own certificate, which the cluster records like any other certificate. A member
+//! without an issuer sends a request to another member. A member also asks the others if its issuer has expired or
+//! would expire before the new certificate. If no other member signs, the member falls back to issuing itself a shorter
+//! certificate, which expires with the issuer. The `issuer` module warns of an issuer's expiry weeks ahead. The new key
+//! is generated locally, and the key and certificates are written together before use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,9 +19,9 @@ use crate::server::certifier::{Certifier, serial_of};
 use crate::server::engine::subject_of;
 use crate::server::peers::Links;
 
-/// Interval between checks for a due renewal.
+/// The interval between checks for whether the member's certificate needs renewal.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
-/// Retry interval while the current certificate is invalid.
+/// The interval between renewal attempts while the member's current certificate is invalid.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The task that renews the member's certificate.
@@ -98,7 +98,8 @@ async fn sign(certifier: &Certifier, own: &Identity, pending: &PendingIdentity) 
     let request = pending.request().check(pending.id()).map_err(HostError::Request)?;
     let serial = serial_of(&own.certificate().serial);
     let serial = serial.ok_or(HostError::Senseless { what: "the certificate was not issued by this cluster" })?;
-    // If the outcome of an earlier attempt was lost, this key already has the most recent certificate.
+    // An earlier attempt may have certified the pending key although its response was lost. That certificate is then
+    // the member's most recent, so renew from its serial number.
     let earlier = certifier.latest(&request).await.ok().flatten().filter(|latest| request.is_key_of(latest.0));
     let chain = certifier.certify(&request, earlier.unwrap_or(serial)).await;
     chain.map_err(|error| HostError::NoAnswer { last: chain_of(&error) })

@@ -2,7 +2,7 @@
 //!
 //! Startup reads the settings and identity, opens the member, binds the socket and fetches the deny-list, and only then
 //! notifies the service manager. Shutdown transfers leadership before anything stops. If the member fails, the command
-//! returns an error; it is never restarted in the same process.
+//! returns an error; the member is never restarted in the same process.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -35,13 +35,15 @@ use crate::state::cluster::membership::HandOver;
 use crate::state::registry::members::{MemberBooted, PutMember};
 use crate::state::{Actor, Outcome, Refusal, query};
 
-/// Interval between checks for a stopped member, and between retries of its startup requests.
+/// The interval between checks for whether the member has stopped. Also the interval between retries of the requests
+/// that the member sends at startup.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Timeout for one attempt to record this start in the cluster.
+/// The timeout for one attempt to record in the cluster's state that this member has started.
 const BOOT_RECORD_TIMEOUT: Duration = Duration::from_secs(30);
-/// Timeout for a leadership transfer. After it the member stops anyway, and the others hold an election.
+/// The timeout for transferring leadership at shutdown. When it expires, the member stops anyway and the remaining
+/// members hold an election.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for the watchdog's inspection of the member, after which the member counts as stuck.
+/// How long the watchdog task waits for the member's thread to respond before treating the member as stuck.
 const WATCHDOG_INSPECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the member in a directory until `stop` resolves or the member stops.
@@ -168,8 +170,8 @@ fn spawn_background_tasks(
     Ok(())
 }
 
-/// Delays a task that depends on certificate expiry until the first clock vote. With a wrong clock it would treat valid
-/// certificates as expired.
+/// Delays `task` until this machine's clock has first been compared with the other voters' clocks. With a wrong clock,
+/// a task that checks certificate expiry would treat valid certificates as expired.
 fn after_clock_vote<T: Future<Output = ()>>(clock: &Arc<MemberClock>, task: T) -> impl Future<Output = ()> + use<T> {
     let clock = Arc::clone(clock);
     async move {
@@ -183,7 +185,7 @@ fn forwarder(running: &Running, actor: Actor, machine: &Machine) -> Forwarder {
     Forwarder::new(engine, links, actor, Arc::clone(&machine.entropy))
 }
 
-/// Returns this member's actor name in the log.
+/// Returns the identity that Raft log entries record as the author of this member's own requests.
 fn own_name(transport: &Transport) -> Result<Actor, DaemonError> {
     let subject = Subject::new(&transport.own.current().id().to_string());
     let subject = subject.map_err(|_| HostError::Senseless { what: "the member's name is too long" })?;
@@ -202,8 +204,9 @@ async fn record_boot(forwarder: &Forwarder, booted: MemberBooted, put: PutMember
     loop {
         match forwarder.ask(booted.into(), BOOT_RECORD_TIMEOUT).await {
             Ok(Outcome::Rejected(refusal @ (Refusal::Retired(_) | Refusal::StaleBoot(_)))) => {
-                // If an earlier attempt succeeded, the retry is rejected as stale with our own boot number. Only a
-                // higher number means that another process has since started as this member.
+                // If an earlier attempt succeeded but its response was lost, the retry is rejected with `StaleBoot` and
+                // this process's own boot number. That is harmless. Only a higher boot number means that another
+                // process has since started as this member.
                 if refusal != Refusal::StaleBoot(booted.boot) {
                     return refusal;
                 }
@@ -220,7 +223,7 @@ async fn record_boot(forwarder: &Forwarder, booted: MemberBooted, put: PutMember
     std::future::pending().await
 }
 
-/// Updates this member's address in the registry if its settings differ.
+/// Updates this member's registered address in the cluster's state, if that address differs from the member's settings.
 async fn update_address(forwarder: &Forwarder, put: PutMember) {
     loop {
         let (member, details) = (put.member, put.details.clone());
@@ -269,7 +272,8 @@ async fn hand_over(engine: &Engine) {
     if engine.standing().role != Role::Leader {
         return;
     }
-    // The transfer appears in the audit log if this entry commits in time, and goes ahead either way.
+    // Submit a `HandOver` command so that the leadership transfer appears in the audit log. The transfer goes ahead
+    // even if the command does not commit in time.
     let noted = engine.submit(server::system_request(HandOver { from, to }.into()));
     let noted = tokio::time::timeout(TRANSFER_TIMEOUT, noted).await;
     tracing::debug!(?noted, "the hand-over is noted");

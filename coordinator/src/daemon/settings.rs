@@ -70,7 +70,7 @@ impl Timing {
         }
     }
 
-    /// The interval between ticks.
+    /// The interval between Raft ticks.
     pub const fn tick(self) -> Duration {
         match self {
             Self::Lan => Duration::from_millis(50),
@@ -101,7 +101,7 @@ impl Settings {
         self.renewal_grace_days.map_or(ABSENCE_DEFAULT, |days| Duration::from_secs(days.saturating_mul(24 * 60 * 60)))
     }
 
-    /// Returns the addresses of the other members at the time this one joined.
+    /// Returns the addresses that the other members had when this member joined.
     pub fn members(&self) -> Result<BTreeMap<MemberId, String>, HostError> {
         self.read_members().map_err(|what| HostError::Settings { what })
     }

@@ -20,7 +20,8 @@ struct LeaderTerm {
 }
 
 impl ClusterClock {
-    /// Returns the stamp for an entry proposed now. `now.accrued_ms` is the reading of the machine's monotonic clock.
+    /// Returns the cluster timestamp for a Raft log entry that is proposed now. In the argument `now`, `accrued_ms`
+    /// holds the machine's monotonic clock reading rather than cluster time.
     pub(super) fn stamp(&mut self, term: Term, last: Stamp, now: Stamp) -> Stamp {
         let leader_term = match self.leader_term.take() {
             Some(leader_term) if leader_term.term == term => leader_term,

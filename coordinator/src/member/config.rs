@@ -7,36 +7,44 @@ use crate::raft::{GroupConfig, Timing};
 pub struct MemberConfig {
     /// Raft heartbeat and election timing.
     pub timing: Timing,
-    /// Size of a log segment. Larger segments mean fewer files; smaller ones free disk space sooner.
+    /// Size of a Raft log segment file. Larger segments mean fewer files; smaller ones free disk space sooner.
     pub segment_bytes: u64,
-    /// Number of changed rows that triggers a flush. Bounds memory use and the replay after a crash.
+    /// The number of changed state rows that triggers a flush to the state store. Limits memory use, and how much of
+    /// the Raft log is replayed after a crash.
     pub flush_rows_max: usize,
-    /// Number of applied entries that triggers a flush, even if few rows changed.
+    /// The number of applied Raft log entries that triggers a flush to the state store, even if few state rows changed.
     pub flush_entries_max: u64,
-    /// Maximum ticks for which changed rows stay unflushed.
+    /// The maximum number of ticks before changed state rows are flushed to the state store.
     pub flush_ticks_max: u32,
-    /// Number of already flushed entries that the log keeps, so that a briefly absent member needs no snapshot.
+    /// The number of Raft log entries to keep after their changes are flushed, so that a briefly absent member can
+    /// catch up without a Raft snapshot.
     pub log_entries_kept: u64,
-    /// Total size of log entries above which no flushed entries are kept.
+    /// The size limit of the Raft log's entries. Above it, compaction removes all flushed entries, regardless of
+    /// `log_entries_kept`.
     pub log_bytes_max: usize,
     /// Maximum bytes of uncommitted entries on a leader. Further proposals are rejected, which bounds memory use.
     pub uncommitted_bytes_max: u64,
-    /// Entries between two comparisons of the members' digests.
+    /// The number of Raft log entries between two comparisons of the members' state digests.
     pub digest_entries: u64,
-    /// Cluster time between two comparisons, for clusters with few entries.
+    /// The cluster time between two comparisons of the members' state digests, for clusters that commit few log
+    /// entries.
     pub digest_ms: u64,
-    /// Ticks between two steps of the integrity scan. At a thousand rows a second, a large state takes an hour and
-    /// causes negligible disk load. The first scan after a start runs twenty times as fast.
+    /// Ticks between two steps of the background scan for corrupt state rows. At a thousand rows a second, scanning a
+    /// large state takes an hour and causes negligible disk load. The first scan after the member starts runs twenty
+    /// times as fast.
     pub count_ticks: u32,
-    /// Rows that are scanned before the member sends any message. In a small state, this immediately finds corruption
-    /// that occurred while the member was stopped. The limit keeps a large state from delaying startup.
+    /// The maximum number of state rows that are checked for corruption at startup, before the member sends any
+    /// message. In a small state, this immediately finds corruption that occurred while the member was stopped. The
+    /// limit keeps a large state from delaying startup.
     pub rows_counted_at_start: usize,
-    /// Ticks after which leaving a joint configuration is proposed again.
+    /// The number of ticks that a Raft joint configuration may last before the leader again proposes leaving it.
     pub joint_ticks_max: u32,
     /// Ticks for which a voter in a preferred region must stay caught up before leadership is transferred to it. The
-    /// current leader leads for at least twice as long. The wait grows for a region that flaps.
+    /// current leader must also have led for at least twice this many ticks. The wait grows for a region that
+    /// repeatedly fails.
     pub preference_ticks: u32,
-    /// Ticks for which an unused copy of the state is kept for members that may need a snapshot.
+    /// The number of ticks for which an unused copy of the state store is kept, in case another member needs it as a
+    /// Raft snapshot.
     pub copy_ticks_max: u32,
 }
 
@@ -59,8 +67,9 @@ impl MemberConfig {
         preference_ticks: 600,
         copy_ticks_max: 1_200,
     };
-    /// For a cluster's only member, which is opened briefly and never ticked: small log segments, no entries kept for
-    /// peers, and no row scan, since there is no other replica to repair from.
+    /// The settings for a cluster's only member when it is opened briefly and receives no ticks. Raft log segments are
+    /// small, and no entries are kept for peers. The startup scan for corruption is skipped, since there is no other
+    /// replica to repair from.
     pub const ALONE: Self =
         Self { segment_bytes: 1024 * 1024, log_entries_kept: 0, rows_counted_at_start: 0, ..Self::LAN };
     /// For members with up to 200 ms of latency between them, and ticks of 100 ms.

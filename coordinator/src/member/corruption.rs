@@ -10,13 +10,13 @@
 //! finds corruption in rows that are never read. An error of the environment (a permission, a full disk, a transient
 //! I/O error) is not corruption, and stops the member without quarantine.
 //!
-//! **A corrupt copy** of the state file, made for a snapshot, does not prove that the original is corrupt. Such a copy
-//! triggers a full scan without pauses. If the scan finds nothing but the next copy is corrupt too, the state counts as
-//! corrupt, because redb caches pages and the scan may never have read the file.
+//! **A corrupt copy** of the state file, made for a Raft snapshot, does not prove that the original is corrupt. Such a
+//! copy triggers a full scan without pauses. If the scan finds nothing but the next copy is corrupt too, the state
+//! counts as corrupt, because redb caches pages and the scan may never have read the file.
 //!
 //! **A sole voter** is not quarantined for corruption that it can work around, since no other replica exists. It logs
-//! the corruption once, stops scanning, sends no snapshots and promotes no learner. It also rejects any request that
-//! needs a corrupt row, because that log entry would make every start fail.
+//! the corruption once, stops scanning, sends no Raft snapshots and promotes no learner. It also rejects any request
+//! that needs a corrupt row, because replaying the request's log entry would make every start fail.
 
 use std::sync::Arc;
 
@@ -27,36 +27,38 @@ use super::{Core, Member, MemberError};
 use crate::state::Unreadable;
 use crate::store::{Counted, StoreError};
 
-/// The pause between two scans, as a multiple of the pause between steps. At one step a second that is a minute, so
-/// that small states are not read constantly.
+/// The pause between two integrity scans of the state, as a multiple of the pause between the steps of a scan. At one
+/// step a second the pause is a minute, so that a small state is not read constantly.
 const IDLE_FACTOR: u32 = 60;
 
-/// How much faster a member's first scan runs. Corruption that occurred while the member was stopped is then found
-/// within minutes, even in millions of rows; until then it can hide a row from readers.
+/// The factor by which the first integrity scan after startup runs faster than later scans. Corruption that occurred
+/// while the member was stopped is then found within minutes, even among millions of state rows. Until it is found,
+/// corruption can hide a row from readers.
 const FIRST_SCAN_SPEEDUP: u32 = 20;
 
 /// The progress of the integrity scan since the member was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ScanPhase {
-    /// The first scan is running.
+    /// The first integrity scan since the member was opened is running.
     First,
-    /// A later scan is running.
+    /// An integrity scan other than the first is running.
     Repeat,
-    /// A scan has finished, and the next has not started.
+    /// An integrity scan has finished, and the next scan has not started.
     Idle,
 }
 
-/// What is known about the integrity of the state's rows.
+/// Whether the state store's rows are known or suspected to be corrupt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Integrity {
     /// No corruption is known.
     #[default]
     Intact,
-    /// A copy was corrupt. `is_counted` is set once the resulting scan has started.
+    /// A copy of the state file, made for a Raft snapshot, was corrupt, so the original must be scanned. `is_counted`
+    /// is set once that scan has started.
     Suspect { is_counted: bool },
-    /// A copy was corrupt, but the resulting scan found nothing.
+    /// A copy of the state file was corrupt, but a subsequent scan of the original found no corruption.
     Rescanned,
-    /// The rows are corrupt, and no other voter has a replica.
+    /// The state rows are corrupt, but the member keeps running because no other voter has a replica.
     Corrupt,
 }
 
@@ -66,7 +68,7 @@ pub(super) fn is_damage(error: &MemberError) -> bool {
         MemberError::Rotten => true,
         MemberError::Store(StoreError::NoSpace) => false,
         MemberError::Store(_) | MemberError::Unreadable(Unreadable::Base(_)) => !is_environment_error(error),
-        // An intact row that can't be decoded was written by another version.
+        // A state row that is intact but can't be decoded is not corrupt: another version of Strongroom wrote it.
         _ => false,
     }
 }
@@ -83,7 +85,8 @@ impl Member {
         let is_due = match self.core.integrity {
             Integrity::Intact | Integrity::Rescanned => self.count_ticks >= pause,
             Integrity::Suspect { .. } => true,
-            // Scan again once there is another voter, which may have intact rows.
+            // A sole voter stops scanning once it knows of corruption. Resume when there is another voter, whose state
+            // may be intact.
             Integrity::Corrupt => self.count_ticks >= self.config.count_ticks && !self.core.is_sole_voter(),
         };
         if self.core.is_scanning || !is_due {
@@ -116,7 +119,8 @@ impl Member {
             Ok(Some(counted)) if counted.is_right() => {
                 self.scan_phase = ScanPhase::Idle;
                 self.core.integrity = match self.core.integrity {
-                    // A scan that started before the corrupt copy does not clear the suspicion.
+                    // This scan started before a copy of the state file was found corrupt, so its clean result does not
+                    // show that the state is intact.
                     doubted @ Integrity::Suspect { is_counted: false } => doubted,
                     Integrity::Suspect { is_counted: true } | Integrity::Rescanned => Integrity::Rescanned,
                     Integrity::Intact | Integrity::Corrupt => Integrity::Intact,
@@ -131,7 +135,7 @@ impl Member {
 }
 
 impl Core {
-    /// Handles corrupt rows: quarantines the member, unless it is the sole voter.
+    /// Handles corrupt state rows: quarantines the member, unless it is the sole voter.
     fn handle_corruption(&mut self, error: MemberError) -> Result<(), MemberError> {
         if !self.is_sole_voter() {
             return Err(self.quarantine(error));
@@ -148,7 +152,8 @@ impl Core {
         Ok(())
     }
 
-    /// Records whether a copy of the rows was intact.
+    /// Updates `integrity` according to whether the latest copy of the state file, made for a Raft snapshot, was
+    /// intact.
     pub(super) fn record_copy_result(&mut self, is_sound: bool) -> Result<(), MemberError> {
         self.integrity = match self.integrity {
             Integrity::Rescanned if !is_sound => return self.handle_corruption(MemberError::Rotten),
@@ -159,7 +164,8 @@ impl Core {
         Ok(())
     }
 
-    /// Quarantines the member if a fatal error is corruption and it is not the sole voter. Returns the error to report.
+    /// Quarantines the member if `error` indicates a corrupt state and the member is not the sole voter. Returns the
+    /// error to report.
     pub(super) fn quarantine_if_corrupt(&self, error: MemberError) -> MemberError {
         if is_damage(&error) && !self.is_sole_voter() { self.quarantine(error) } else { error }
     }

@@ -8,17 +8,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::id::{LogIndex, MemberId};
 use crate::state::{Configuration, StateDigest};
 
-/// Number of digests kept per member. A member rarely lags another by more than this many comparisons.
+/// The number of recent state digests kept per member. A member rarely lags another by more than this many digests.
 const DIGESTS_MAX: usize = 16;
 
-/// The reported digests, by member. A member that sends too many evicts only its own.
+/// The state digests that each member has reported, by Raft log index. The size limit is per member, so a member that
+/// sends too many digests can't evict another member's digests.
 #[derive(Default)]
 pub(super) struct Divergence {
     members: BTreeMap<MemberId, BTreeMap<LogIndex, StateDigest>>,
 }
 
 impl Divergence {
-    /// Records a member's digest at an index, including this member's own.
+    /// Records the digest of `member`'s state at Raft log index `at`. The local member's digests are recorded in the
+    /// same way.
     pub(super) fn heard(&mut self, member: MemberId, at: LogIndex, digest: StateDigest) {
         let places = self.members.entry(member).or_default();
         places.insert(at, digest);
@@ -27,8 +29,8 @@ impl Divergence {
         }
     }
 
-    /// Whether index `at` is close enough to this member's index to be compared, given `apart` entries between
-    /// comparisons.
+    /// Whether a state digest for log index `at` is close enough to this member's index `own` to be compared. `apart`
+    /// is the number of log entries between two digests.
     pub(super) fn is_near(at: LogIndex, own: LogIndex, apart: u64) -> bool {
         at.0.abs_diff(own.0) <= apart.saturating_mul(DIGESTS_MAX as u64)
     }
@@ -38,7 +40,8 @@ impl Divergence {
         self.members.retain(|member, _| members.has(*member));
     }
 
-    /// Returns the first index at which a majority of voters agrees on a digest that differs from this member's.
+    /// Returns the first Raft log index at which a majority of voters agrees on a state digest that differs from this
+    /// member's digest.
     pub(super) fn minority(&self, me: MemberId, voters: &BTreeSet<MemberId>) -> Option<LogIndex> {
         let mine = self.members.get(&me)?;
         mine.iter().find(|(at, digest)| self.is_minority(**at, **digest, voters)).map(|(at, _)| *at)

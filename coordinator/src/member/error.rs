@@ -12,7 +12,7 @@ use crate::store::StoreError;
 /// A fatal error. The member must be dropped, and may be reopened unless it was quarantined.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberError {
-    /// The log failed.
+    /// Reading or writing the Raft log failed.
     #[error(transparent)]
     Log(#[from] LogError),
     /// The state store failed.
@@ -36,16 +36,16 @@ pub enum MemberError {
     /// The state's rows were corrupted on disk. The member is quarantined.
     #[error("the rows of this member's state are corrupt")]
     Rotten,
-    /// The member, or a job of its worker, panicked.
+    /// The member or one of its background jobs panicked.
     #[error("this member panicked")]
     Panicked,
     /// The worker thread stopped before the member did.
     #[error("this member's worker thread has stopped")]
     WorkerGone,
-    /// A snapshot could not be written, because the volume accepts no more writes from this process.
+    /// A received Raft snapshot could not be written, because the volume accepts no more writes from this process.
     #[error("the disk accepts no more writes from this process")]
     Unstaged(#[source] StageError),
-    /// Raft accepted a snapshot that is not staged.
+    /// Raft asked to install a Raft snapshot that has not been staged (received, verified and written to disk).
     #[error("the snapshot to install is not staged")]
     NotStaged,
 }
@@ -74,19 +74,20 @@ pub enum OpenError {
         /// The reason recorded in the quarantine marker.
         reason: String,
     },
-    /// The disk is full, so the new boot number can't be written. Nothing is lost; free some space and retry.
+    /// The disk is full, so the member can't update its boot number (its count of starts). Nothing is lost; free some
+    /// space and retry.
     #[error("failed to record this start: the disk is full")]
     NoSpace(#[source] DiskError),
     /// The identity file is invalid.
     #[error("the member's identity file is invalid")]
     NoIdentity,
-    /// The directory's member has been opened before, but its log is missing.
+    /// The directory's member has been opened before, but its Raft log is missing.
     #[error("the log of member {member} is missing")]
     LogGone {
         /// The member.
         member: MemberId,
     },
-    /// The state includes an entry that the log lacks, so the log has lost acknowledged entries.
+    /// The state has applied an entry that the Raft log lacks, so the log has lost acknowledged entries.
     #[error("the state is at entry {state}, but the log ends at {log}")]
     LogBehindState {
         /// The state's applied index.
@@ -94,12 +95,12 @@ pub enum OpenError {
         /// The log's last index.
         log: LogIndex,
     },
-    /// The state ends before the log begins.
+    /// There is a gap between the last entry that the state has applied and the first entry in the Raft log.
     #[error("the state ends at entry {state}, but the log begins after {floor}")]
     StateBehindLog {
         /// The state's applied index.
         state: LogIndex,
-        /// The log's compaction index.
+        /// The index up to which the Raft log has been compacted.
         floor: LogIndex,
     },
     /// An error that would also stop a running member.

@@ -1,7 +1,7 @@
 //! A member's inputs and outputs.
 //!
-//! These types are the interface between the deterministic core and the code that drives it. Slow work (a flush, a
-//! copy, a transfer) is handed out as a job, and its result returns as an event.
+//! These types are the interface between the deterministic core and the code that drives it. Slow work (flushing the
+//! state, copying the state file, sending a Raft snapshot) is handed out as a job, and its result returns as an event.
 
 use strongroom_proto::peers::v1::Envelope;
 
@@ -47,7 +47,7 @@ pub enum Event {
         /// A request that the state machine applies with the change, if any.
         request: Option<Request>,
     },
-    /// A request for a copy of the state, for a state backup.
+    /// A request for a copy of the state file, used to back up the coordinator's state.
     Copy {
         /// The request's ticket.
         ticket: Ticket,
@@ -57,18 +57,19 @@ pub enum Event {
         /// The new leader.
         to: MemberId,
     },
-    /// A message could not be sent.
+    /// A message could not be sent to the given member.
     Unreachable(MemberId),
-    /// A snapshot transfer finished.
+    /// Sending a Raft snapshot to another member has ended, successfully or not.
     SnapshotSent {
         /// The recipient.
         to: MemberId,
-        /// Whether the whole snapshot arrived.
+        /// Whether the whole Raft snapshot arrived.
         is_done: bool,
     },
-    /// A flush finished.
+    /// A flush of applied changes to the state store finished.
     Flushed {
-        /// The generation of the state that was flushed.
+        /// The generation of the state file that was flushed. The generation changes when a Raft snapshot replaces the
+        /// state.
         generation: u64,
         /// The job's result.
         result: Result<(), StoreError>,
@@ -78,24 +79,26 @@ pub enum Event {
         /// The job's result.
         result: Result<TemporaryFile, StoreError>,
     },
-    /// Packing a copy finished.
+    /// The job that converts a copy of the state file into a Raft snapshot finished.
     Packed {
-        /// The generation of the state that was copied.
+        /// The generation of the state file that was copied. The generation changes when a Raft snapshot replaces the
+        /// state.
         generation: u64,
         /// The job's result.
         result: Result<Packed, PackError>,
     },
     /// A step of the integrity scan finished.
     Counted {
-        /// The generation of the state that was scanned.
+        /// The generation of the state file that was scanned. The generation changes when a Raft snapshot replaces the
+        /// state.
         generation: u64,
         /// The result of the whole scan, if this was its last step.
         result: Result<Option<Counted>, Unreadable>,
     },
-    /// A snapshot from the leader is on disk, complete and verified.
+    /// A Raft snapshot from the leader is on disk, complete and verified.
     Staged(Box<Staged>),
-    /// Staging a snapshot failed. This stops the member if its volume has failed, because a new member writes nothing
-    /// else and would never notice.
+    /// Storing or verifying a received Raft snapshot failed. If the cause is a failed volume, the member stops. A newly
+    /// joined member writes nothing but the snapshot, so it would otherwise never notice the failure.
     Unstaged(StageError),
 }
 
@@ -110,7 +113,7 @@ pub enum Answer {
         outcome: Outcome,
     },
     /// The request may or may not commit, for example because leadership was lost. Only a retry in the same session can
-    /// tell.
+    /// reveal the outcome.
     Unknown,
     /// Not proposed: this member is not the leader.
     NotLeader {
@@ -125,11 +128,11 @@ pub enum Answer {
     Unchanged(Unchanged),
     /// Not proposed: the state machine would reject the request.
     Refused(Refusal),
-    /// Not proposed: the request needs corrupt rows, and no other member has a copy.
+    /// Not proposed: applying the request would read corrupt state rows, and no other member has a copy of the state.
     Damaged,
 }
 
-/// Receives a member's effects, in the order in which they occur.
+/// Receives a member's outputs, such as messages, answers and background jobs, in the order in which they occur.
 pub trait Outbox {
     /// Sends an envelope; it may be lost.
     fn send(&mut self, envelope: Envelope);
@@ -139,10 +142,10 @@ pub trait Outbox {
     fn read_ready(&mut self, ticket: Ticket, rows: &Rows);
     /// Runs a slow job in the background. Its result returns as an event.
     fn work(&mut self, job: Job);
-    /// Delivers a requested copy of the state. The file is removed when `copy` is dropped, so immediately if no caller
-    /// is waiting.
+    /// Delivers a requested copy of the state file. Dropping `copy` removes the file, which happens immediately if the
+    /// requester is no longer waiting.
     fn copy_ready(&mut self, ticket: Ticket, copy: TemporaryFile);
-    /// Sends a snapshot. The result returns as [`Event::SnapshotSent`].
+    /// Sends a Raft snapshot. The result returns as [`Event::SnapshotSent`].
     fn send_snapshot(&mut self, job: SnapshotJob);
     /// Reports a change of role, term or leader.
     fn standing(&mut self, standing: RaftStatus);
@@ -150,13 +153,13 @@ pub trait Outbox {
     fn applied(&mut self, at: Position, outcome: &Outcome);
 }
 
-/// A snapshot to send: its envelope, and the file whose bytes follow it.
+/// A Raft snapshot to send to another member. The envelope is sent first, followed by the bytes of the snapshot file.
 #[derive(Clone, Debug)]
 pub struct SnapshotJob {
     /// The recipient.
     pub to: MemberId,
     /// The message with the snapshot's metadata.
     pub envelope: Envelope,
-    /// The file.
+    /// The path of the Raft snapshot file.
     pub path: String,
 }

@@ -1,8 +1,8 @@
 //! Flushes the applied state to the state store, and compacts the log.
 //!
-//! Decides when a flush starts, and how large the backlog may grow before new proposals are rejected. If the disk is
-//! full, the flush is retried and its rows stay readable meanwhile. The commit index is durable in the log before the
-//! state is flushed up to it, and only flushed entries are compacted.
+//! Decides when a flush starts, and how large the backlog of unflushed changes may grow before new proposals are
+//! rejected. If the disk is full, the flush is retried and the unflushed rows stay readable meanwhile. The commit index
+//! is durable in the log before the state is flushed up to that index, and only flushed entries are compacted.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ use crate::raft::log::CompactionPoint;
 use crate::state::Frozen;
 use crate::store::StoreError;
 
-/// Limit on unflushed rows, as a multiple of `flush_rows_max`, above which new proposals are rejected.
+/// New proposals are rejected while the number of unflushed state rows exceeds this multiple of `flush_rows_max`.
 const BEHIND_MAX: usize = 16;
-/// Limit on the log's size, as a multiple of `log_bytes_max`, above which new proposals are rejected.
+/// New proposals are rejected while the Raft log's size exceeds this multiple of `log_bytes_max`.
 const LOG_BEHIND_MAX: usize = 2;
 /// Ticks between retries of a flush that failed on a full disk.
 pub(super) const RETRY_TICKS: u32 = 20;
 
-/// An unfinished flush.
+/// An unfinished flush of applied changes to the state store.
 pub(super) struct Flushing {
     frozen: Frozen,
     /// Whether the flush is waiting for disk space, with no job running.
@@ -39,7 +39,8 @@ impl Member {
 
     /// Starts a flush when enough has changed or enough time has passed. With `is_forced`, any change is enough.
     ///
-    /// A copy for another member takes priority, because it can be made only between two flushes.
+    /// Copying the state file for another member takes priority, because the file can be copied only between two
+    /// flushes.
     pub(super) fn flush_if_due(&mut self, is_forced: bool, out: &mut dyn Outbox) -> Result<(), MemberError> {
         if self.core.snapshots.is_copying() || (self.needs_copy() && !is_forced) {
             return Ok(());
@@ -63,7 +64,8 @@ impl Member {
         if !is_forced && !is_due && behind < self.config.flush_entries_max {
             return Ok(());
         }
-        // The commit index must be durable first, or a crash could leave the state ahead of it.
+        // Make the Raft commit index durable before flushing. Otherwise a crash could leave the flushed state ahead of
+        // the commit index.
         if !mutant::is_active(Mutant::CommitUnsettled) {
             self.group.settle_commit(core.machine.position().index)?;
         }
@@ -83,7 +85,7 @@ impl Member {
 
     pub(super) fn flushed(&mut self, generation: u64, result: Result<(), StoreError>) -> Result<(), MemberError> {
         if generation != self.core.generation {
-            // The state was replaced during the flush.
+            // A Raft snapshot replaced the state during the flush, so the flush's result no longer matters.
             return Ok(());
         }
         if matches!(result, Err(StoreError::NoSpace))
@@ -105,14 +107,15 @@ impl Member {
         self.compact()
     }
 
-    /// Compacts the entries that are flushed and that no other member is likely to need soon.
+    /// Removes the Raft log entries whose changes are flushed, except for entries that another member is likely to need
+    /// soon.
     fn compact(&mut self) -> Result<(), MemberError> {
         let is_past = mutant::is_active(Mutant::FloorPastFlush);
         let flushed = if is_past { self.core.machine.position() } else { self.core.flushed }.index.0;
         let is_full = self.group.entry_bytes() > self.config.log_bytes_max;
         let wanted = if is_full {
-            // The memory limit takes priority over members that are receiving a snapshot: they will need a newer
-            // snapshot.
+            // The log is over its memory limit, so compact all flushed entries. A member that is receiving a Raft
+            // snapshot may lose the entries that follow it, and will then need a newer snapshot.
             flushed
         } else {
             let kept = flushed.saturating_sub(self.config.log_entries_kept);

@@ -1,9 +1,8 @@
-//! Forces a new cluster: creates the first member of a new epoch after the loss of the quorum or of all disks.
+//! Forces a new cluster: creates the first member of a new cluster epoch after the loss of the quorum or of all disks.
 //!
 //! As in a bootstrap, the state is written first, then the identity, then the log, so a crash leaves a reusable
-//! directory without a member. The source of the state is only read. The member gets a new id, because the old ids have
-//! cast votes and acknowledged entries. The epoch is incremented, so that all messages from the old cluster are
-//! ignored.
+//! directory without a member. The old state is never modified. The member gets a new id, because the old ids have cast
+//! votes and acknowledged entries. The epoch is incremented, so that all messages from the old cluster are ignored.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,26 +29,27 @@ use crate::state::{
 };
 use crate::store::{self, StateBuilder, StoreError};
 
-/// Describes the old state from which a new epoch starts.
+/// Describes the old cluster's state, from which a forced new cluster starts.
 #[derive(Clone, Debug)]
 pub struct RecoveredState {
     /// The cluster's id.
     pub cluster: ClusterId,
-    /// The previous epoch.
+    /// The old cluster's epoch. Forcing a new cluster increments the cluster epoch.
     pub epoch: ClusterEpoch,
     /// Where the state comes from.
     pub from: ForcedBootstrapOrigin,
-    /// The state's log position.
+    /// The position of the last Raft log entry applied to the recovered state.
     pub last: Position,
-    /// The last position known to be committed.
+    /// The position of the last Raft log entry that the old cluster is known to have committed.
     pub committed: Position,
-    /// The highest term that was seen.
+    /// The highest Raft term known from the old cluster.
     pub term: Term,
     /// The state's digest.
     pub digest: StateDigest,
-    /// The digest of the state machine's metadata: position, time and configuration.
+    /// The digest of the state machine's metadata: log position, cluster time and Raft configuration.
     pub notes: MetadataDigest,
-    /// Members that could elect a leader on their own, but that the operator has explicitly given up.
+    /// The old members that the operator has explicitly given up, although they are numerous enough to elect a leader
+    /// on their own.
     pub forsaken: BTreeSet<MemberId>,
 }
 
@@ -59,13 +59,13 @@ pub enum ForceNewClusterError {
     /// The directory already contains a member.
     #[error("the directory already contains a member")]
     Occupied,
-    /// The rows do not match the expected state.
+    /// The state rows that were read do not match their description in `RecoveredState`.
     #[error("the rows that were read do not match the expected state")]
     OtherState,
-    /// The state machine rejected the new epoch.
+    /// The state machine rejected the command that starts the new cluster epoch.
     #[error("bootstrapping the cluster was rejected: {0}")]
     Refused(Refusal),
-    /// The old rows can't be read.
+    /// The old cluster's state rows can't be read.
     #[error("the old state can't be read")]
     Rows(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// The new directory can't be written.
@@ -86,8 +86,8 @@ impl From<StoreError> for ForceNewClusterError {
 }
 
 impl Member {
-    /// Creates the first member of a new epoch from the old state's rows, in key order. The directory must not contain
-    /// a member.
+    /// Creates the first member of a forced new cluster. `pages` must yield the old cluster's state rows in key order.
+    /// The directory must not contain a member.
     pub fn refound<E>(
         disk: &Arc<dyn Disk>,
         heritage: &RecoveredState,
@@ -139,7 +139,7 @@ fn prepare(
     MemberIdentity::renew(disk, founding, entropy).map_err(ForceNewClusterError::from)
 }
 
-/// Applies the `Refound` command as the first entry of the new epoch, and returns its position.
+/// Applies the `Refound` command as the first log entry of the forced new cluster, and returns the entry's position.
 fn begin(
     building: &StateBuilder,
     heritage: &RecoveredState,
@@ -175,7 +175,8 @@ fn begin(
         stamp: Stamp { accrued_ms: machine.stamp().accrued_ms, wall },
         command: refound.into(),
     };
-    // The command has only a few ids and names, so it can't be too long.
+    // Encoding fails only for an oversized request. That can't happen here, because the command holds only a few ids
+    // and names.
     let bytes = request.encode().map_err(|_| ForceNewClusterError::Refused(Refusal::Malformed))?;
     let configuration = Configuration::single(identity.member);
     if let Outcome::Rejected(refusal) = machine.apply_configuration(at, configuration, &bytes).map_err(unreadable)? {

@@ -1,7 +1,8 @@
 //! A member's identity file.
 //!
 //! `member.json` stores the cluster, the member's id and its latest boot number. The id is generated when the directory
-//! is created. If the log is lost, no new log is created under the same id: the directory must become a new member.
+//! is created. If the log is lost, no new log is created under the same id: the member must be replaced by a member
+//! with a new id.
 
 use std::sync::Arc;
 
@@ -16,14 +17,14 @@ const PATH: &str = "member.json";
 const FILE_BYTES_MAX: u64 = 4_096;
 const VERSION: u32 = 1;
 
-/// A member's identity in one boot.
+/// The ids of a member and its cluster, and a boot number that distinguishes each start of the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberIdentity {
     /// The cluster's id.
     pub cluster: ClusterId,
     /// The cluster's epoch, which increases each time a new cluster is forced.
     pub epoch: ClusterEpoch,
-    /// The member that started this epoch.
+    /// The first member of the current cluster epoch, created when the cluster was bootstrapped or forced.
     pub founder: MemberId,
     /// The member's id.
     pub member: MemberId,
@@ -42,7 +43,7 @@ pub enum MemberOrigin {
     Joining(GroupIdentity),
 }
 
-/// The file format.
+/// The contents of the identity file, `member.json`.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -71,7 +72,8 @@ impl MemberIdentity {
         GroupIdentity { cluster: self.cluster, epoch: self.epoch, founder: self.founder }
     }
 
-    /// Generates a new identity, and removes the stored one, which must never have been used.
+    /// Generates a new member identity and removes any existing identity file. The identity in that file must never
+    /// have been used.
     pub(super) fn renew(
         disk: &Arc<dyn Disk>,
         founding: MemberOrigin,

@@ -1,13 +1,13 @@
-//! Receives a state snapshot from another member.
+//! Receives a Raft snapshot from another member.
 //!
 //! ```text
 //! envelope ─ begin ─► bytes, hashed as they arrive ─ stage ─► rows, one by one ─► a new local database ─► Staged
 //! ```
 //!
 //! Received data is never opened as a database. Its rows are read in the portable format, with size and order checks,
-//! and written to a file that this member creates. Their digest is computed along the way, and the snapshot reaches
-//! Raft only if that matches the announced one. The files are removed when their handles are dropped, so a rejected
-//! snapshot leaves nothing behind.
+//! and written to a file that this member creates. The rows' digest is computed along the way, and the snapshot reaches
+//! Raft only if that digest matches the digest in the envelope. The files are removed when their handles are dropped,
+//! so a rejected snapshot leaves nothing behind.
 
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -28,17 +28,17 @@ use crate::store::{self, StateBuilder, Store, StoreError};
 
 /// Size of each read from a received file.
 const PIECE_BYTES: usize = 256 * 1024;
-/// Disk space that must stay free while rows are written. Rows may decompress to any size, and the log needs space
-/// meanwhile.
+/// The disk space that must stay free while a received Raft snapshot is unpacked. The snapshot's rows may decompress to
+/// any size, and the Raft log needs space meanwhile.
 pub(crate) const SPARE_BYTES: u64 = 64 * 1024 * 1024;
 
-/// Why a received snapshot can't be installed.
+/// Why a received Raft snapshot can't be installed.
 #[derive(Debug, thiserror::Error)]
 pub enum StageError {
     /// The envelope contains no snapshot metadata.
     #[error("the envelope does not describe a snapshot")]
     NoFacts,
-    /// More bytes arrived than were announced.
+    /// More bytes arrived than the Raft snapshot's envelope declared.
     #[error("the snapshot is longer than its envelope declares")]
     TooLong,
     /// The length or hash of the received bytes does not match the envelope.
@@ -53,13 +53,13 @@ pub enum StageError {
         /// The snapshot's version.
         version: u8,
     },
-    /// The rows can't be read.
+    /// The state rows in the Raft snapshot can't be read.
     #[error(transparent)]
     Rows(#[from] PortableError),
-    /// The state is not the one that was announced.
+    /// The state in the Raft snapshot does not match the metadata in the snapshot's envelope.
     #[error("the snapshot's state does not match its envelope")]
     OtherState,
-    /// The local database can't be written.
+    /// The Raft snapshot's rows can't be written to the new state store.
     #[error("the snapshot's rows can't be written")]
     Store(#[source] StoreError),
     /// The state machine's metadata rows can't be read.
@@ -82,7 +82,7 @@ impl From<DiskError> for StageError {
     }
 }
 
-/// A snapshot that is being received.
+/// A Raft snapshot that is being received.
 pub struct Incoming {
     envelope: Envelope,
     facts: SnapshotFacts,
@@ -93,7 +93,7 @@ pub struct Incoming {
     name: String,
 }
 
-/// A received snapshot that was verified against its metadata.
+/// A received Raft snapshot that was verified against its metadata.
 pub struct Staged {
     pub(super) envelope: Envelope,
     pub(super) store: Arc<Store>,
@@ -102,7 +102,8 @@ pub struct Staged {
 }
 
 impl Incoming {
-    /// Starts receiving into the directory that `lock` covers. `number` must be unique to this transfer.
+    /// Starts receiving a Raft snapshot into the member directory that `lock` protects. `number` must be unique to this
+    /// transfer.
     pub fn begin(disk: &Arc<dyn Disk>, lock: FolderLock, envelope: Envelope, number: u64) -> Result<Self, StageError> {
         let Some(Content::Log(LogMessage { snapshot: Some(facts), .. })) = &envelope.content else {
             return Err(StageError::NoFacts);
@@ -125,8 +126,8 @@ impl Incoming {
         Ok(self.to.write_all(bytes)?)
     }
 
-    /// Verifies the received bytes and builds a state from them, to be passed to the member as an event. May run on
-    /// another thread.
+    /// Verifies the received Raft snapshot and builds a state store from it. The caller passes the result to the member
+    /// as `Event::Staged`. May run outside the member's thread.
     pub fn stage(self) -> Result<Staged, StageError> {
         let Self { envelope, facts, file, to, bytes, hasher, name } = self;
         drop(to);
@@ -148,7 +149,7 @@ impl Incoming {
     }
 }
 
-/// Writes the rows of a received file into a new local database.
+/// Writes the state rows from a received Raft snapshot file into a new local database.
 fn build(file: &TemporaryFile, own: &TemporaryFile) -> Result<(StateBuilder, TransferDigests), StageError> {
     let source = file.disk().open_read(file.path())?;
     let mut from = ChunkReader { pieces: Pieces::of(source.as_ref(), PIECE_BYTES)?, piece: Vec::new(), at: 0 };
@@ -175,7 +176,8 @@ fn build(file: &TemporaryFile, own: &TemporaryFile) -> Result<(StateBuilder, Tra
     Ok((building, counted))
 }
 
-/// Whether the state's position, configuration and digest match the metadata, and its rows match that digest.
+/// Whether a received state has the log position, Raft configuration and digest that the sender declared in `facts`,
+/// and the received rows hash to that digest.
 fn is_announced(facts: &SnapshotFacts, machine: &Machine, counted: &TransferDigests) -> bool {
     let position = Position { index: LogIndex(facts.index), term: Term(facts.term) };
     let configuration = facts.configuration.as_ref().and_then(|it| crate::raft::configuration_from_wire(it).ok());

@@ -1,7 +1,7 @@
 //! Slow jobs that run outside the member's thread.
 //!
-//! A job owns everything that it needs, including a share of the directory lock, and its result returns as an event. At
-//! most one job of each kind runs at a time.
+//! A job owns everything that it needs, including a handle that keeps the member's directory locked, and its result
+//! returns as an event. At most one job of each kind runs at a time.
 
 use std::sync::Arc;
 
@@ -15,18 +15,19 @@ use super::temporary_file::TemporaryFile;
 use crate::state::Frozen;
 use crate::store::{self, Store};
 
-/// Rows per step of the integrity scan. A concurrent flush waits for the step to finish.
+/// The number of state rows checked in each step of the integrity scan. A concurrent flush waits for the step to
+/// finish.
 pub(super) const SCAN_STEP_ROWS: usize = 1_024;
 
-/// A slow job.
+/// Slow work that runs outside the member's thread.
 pub enum Job {
-    /// Results in [`Event::Flushed`].
+    /// Writes applied changes to the state store. Results in [`Event::Flushed`].
     Flush(FlushJob),
-    /// Results in [`Event::Copied`].
+    /// Copies the state file. Results in [`Event::Copied`].
     Copy(CopyJob),
-    /// Results in [`Event::Packed`].
+    /// Converts a copy of the state file into a Raft snapshot. Results in [`Event::Packed`].
     Pack(PackJob),
-    /// Results in [`Event::Counted`].
+    /// Runs one step of the scan for corrupt state rows. Results in [`Event::Counted`].
     Count(CountJob),
 }
 
@@ -47,9 +48,10 @@ impl Job {
     }
 }
 
-/// A flush.
+/// A job that writes applied changes to the state store.
 pub struct FlushJob {
-    /// The member's disk, if corruption of the state should quarantine the member.
+    /// The disk on which to write the quarantine marker if redb panics during the flush. `None` if corruption should
+    /// not quarantine the member.
     pub(super) quarantine_disk: Option<Arc<dyn Disk>>,
     pub(super) store: Arc<Store>,
     pub(super) generation: u64,

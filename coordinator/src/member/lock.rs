@@ -11,16 +11,18 @@ use strongroom_platform::disk::{Disk, DiskError, DiskLock};
 
 use super::error::OpenError;
 
-/// The lock file. Its mere existence means nothing.
+/// The path of the lock file. The file can exist without any process holding the lock.
 const PATH: &str = "member.lock";
 
-/// A share of the lock on a member's directory.
+/// A reference-counted handle to the lock on a member's directory. The lock is released when the last handle is
+/// dropped.
 #[derive(Clone, Debug)]
 pub struct FolderLock {
     held: Arc<DiskLock>,
 }
 
-/// A weak handle that yields shares of the lock for as long as the lock is held.
+/// A weak handle to the lock on a member's directory. It can be upgraded to a `FolderLock` for as long as the lock is
+/// held.
 #[derive(Clone, Debug)]
 pub struct FolderShares {
     held: Weak<DiskLock>,
@@ -36,7 +38,8 @@ impl FolderLock {
         }
     }
 
-    /// Removes the lock file. For use on an overlay disk that discards its changes.
+    /// Removes the lock file, so that a trial start can take its own lock while the real lock is held. Use this only on
+    /// an overlay disk that discards its changes.
     pub(crate) fn forget(disk: &dyn Disk) -> Result<(), OpenError> {
         match disk.remove(PATH) {
             Ok(()) | Err(DiskError::NotFound { .. }) => Ok(()),
@@ -51,7 +54,8 @@ impl FolderLock {
 }
 
 impl FolderShares {
-    /// Returns a share to hold while writing, or `None` once the member and its jobs are dropped.
+    /// Returns a handle that keeps the directory locked while the caller writes to it. Returns `None` once the member
+    /// and its jobs have been dropped.
     pub fn take(&self) -> Option<FolderLock> {
         self.held.upgrade().map(|held| FolderLock { held })
     }

@@ -41,7 +41,8 @@ impl Member {
         clear_temporaries(disk.as_ref(), "")?;
         clear_temporaries(disk.as_ref(), store::DIR)?;
         let (identity, is_new) = match MemberIdentity::read(disk.as_ref())? {
-            // This id has been used and its votes and acknowledgements are lost, so it must not be reused.
+            // A member has run under this id, but its Raft log is gone, and with it the record of its votes and
+            // acknowledgements. The id must therefore not be reused.
             Some(identity) if identity.boot > 0 && !mutant::is_active(Mutant::IdReused) => {
                 return Err(OpenError::LogGone { member: identity.member });
             }
@@ -127,8 +128,9 @@ impl Member {
             integrity: super::Integrity::default(),
         };
         let standing = group.standing();
-        // The election timeout only protects an existing leader, so a sole voter can campaign immediately. It wins with
-        // its own vote, which is on disk before it sends or commits anything. The first Ready iteration does the rest.
+        // A sole voter starts an election immediately, because the election timeout serves only to avoid disrupting an
+        // existing leader. The member wins with its own vote, which is on disk before anything is sent or committed.
+        // The first iteration of Raft's `Ready` loop completes the election.
         if *core.machine.configuration() == Configuration::single(core.identity.member) {
             group.campaign();
         }
@@ -147,7 +149,8 @@ impl Member {
     }
 }
 
-/// Opens the state of one generation, and removes all others, which are superseded or incomplete.
+/// Opens the state file with the given generation number. Removes all other state files, which are superseded or
+/// incomplete.
 fn open_state(disk: &Arc<dyn Disk>, generation: u64) -> Result<(Arc<Store>, Machine), OpenError> {
     clear_temporaries(disk.as_ref(), store::DIR)?;
     let ours = store::path(generation);
@@ -158,9 +161,9 @@ fn open_state(disk: &Arc<dyn Disk>, generation: u64) -> Result<(Arc<Store>, Mach
         }
     }
     let store = Store::open(disk.as_ref(), &ours)?;
-    // An empty flush rewrites the file's header. The header just read might exist only in the page cache, and the log
-    // is about to rely on it. The pages that the header points to need no rewrite: they were durable before the header
-    // was written.
+    // Flush no changes, just to rewrite the state file's header durably. The header that was read might exist only in
+    // the page cache, and the Raft log is about to rely on it. The pages that the header points to need no rewrite:
+    // they were durable before the header was written.
     store.flush(&Layer::default())?;
     let store = Arc::new(store);
     let machine = Machine::open(Arc::clone(&store) as Arc<dyn Base>)?;
@@ -179,7 +182,7 @@ fn count_rows(store: &Store, most: usize) -> Result<(), MemberError> {
     Ok(())
 }
 
-/// Checks that the state's position is within the log and not past the commit index.
+/// Checks that the last entry applied to the state is within the Raft log and not past the commit index.
 fn check(log: &OpenedLog, applied: Position, disk: &Arc<dyn Disk>) -> Result<(), OpenError> {
     let floor = log.floor().position;
     if applied.index < floor.index {

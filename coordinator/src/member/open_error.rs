@@ -1,8 +1,8 @@
 //! Distinguishes errors of the environment from corruption.
 //!
 //! A missing permission, a lack of file descriptors or an I/O error says nothing about the stored data, so it must not
-//! count as corruption. The same holds for a file written by an earlier build. Corruption means that the data itself is
-//! wrong: a file is missing, is too short or has invalid content.
+//! count as corruption. A file written by an earlier build does not count as corrupt either. Corruption means that the
+//! data itself is wrong: a file is missing, is too short or has invalid content.
 
 use std::error::Error;
 use std::io;

@@ -1,4 +1,4 @@
-//! Packs a copy of the state into the snapshot format that is sent to other members.
+//! Converts (packs) a copy of the state file into the Raft snapshot format that is sent to other members.
 //!
 //! ```text
 //! magic      16   "strongroom-moved"
@@ -6,8 +6,8 @@
 //! rows            to the end, in the portable format
 //! ```
 //!
-//! The rows' digest is computed as they are written. A copy that does not match the stored digest is never offered, and
-//! the resulting error means that this member's state may be corrupt.
+//! The rows' digest is computed as they are written. A copy that does not match the stored digest is never sent to
+//! another member, and the resulting error means that this member's state may be corrupt.
 
 use std::io::{self, Write};
 use std::sync::Weak;
@@ -24,7 +24,8 @@ use crate::store::{Store, StoreError};
 pub(super) const MAGIC: &[u8; 16] = b"strongroom-moved";
 pub(super) const VERSION: u8 = 1;
 
-/// A job that packs a copy. It is cancelled when the member is dropped.
+/// A job that converts a copy of the state file into a Raft snapshot file. The job is cancelled when the member is
+/// dropped.
 pub struct PackJob {
     pub(super) copy: TemporaryFile,
     pub(super) to: TemporaryFile,
@@ -33,32 +34,32 @@ pub struct PackJob {
     pub(super) wanted: Weak<()>,
 }
 
-/// A packed copy that is ready to send.
+/// A Raft snapshot file that is ready to send to another member.
 pub struct Packed {
     pub(super) file: TemporaryFile,
     pub(super) bytes: u64,
     pub(super) digest: [u8; 32],
 }
 
-/// Why a copy was not packed.
+/// Why a copy of the state file could not be converted into a Raft snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum PackError {
-    /// The copy can't be opened.
+    /// The copy of the state file can't be opened.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// A row of the copy can't be read.
+    /// A row in the copy of the state file can't be read.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    /// The rows can't be written.
+    /// The state rows can't be written to the Raft snapshot file.
     #[error(transparent)]
     Rows(#[from] PortableError),
-    /// A disk operation on the packed file failed.
+    /// A disk operation on the Raft snapshot file failed.
     #[error("the packed copy can't be written")]
     Disk(#[source] DiskError),
-    /// The rows do not match the state's digest.
+    /// The rows in the copy of the state file do not match the state's digest.
     #[error("the rows of the state do not match its digest")]
     OtherRows,
-    /// The member was dropped.
+    /// The job was cancelled because the member was dropped.
     #[error("the copy was cancelled")]
     Unwanted,
 }
@@ -70,7 +71,7 @@ impl From<DiskError> for PackError {
 }
 
 impl PackError {
-    /// Whether the error means that the copy, or the state that it came from, is corrupt.
+    /// Whether the error means that the state file or its copy is corrupt.
     pub(super) fn is_damage(&self) -> bool {
         match self {
             Self::OtherRows => true,

@@ -1,16 +1,17 @@
 //! Chooses the leader when operators have configured preferred regions.
 //!
-//! This module only decides; the caller performs the transfer. A leader transfers to a voter in a more preferred region
-//! once that voter has been active and caught up for the waiting period, apart from brief lapses, and the leader has
-//! led for twice that period (the *minimum tenure*). A transfer starts a new leader term, and a failed one restarts the
-//! tenure, so two transfers are always at least the minimum tenure apart. Time is counted in the leader's ticks, so
-//! like cluster time it stops while there is no leader. No transfer happens during a membership change.
+//! This module only decides; the caller performs the transfer. Leadership moves to a voter in a more preferred region
+//! on two conditions. The voter must have been active and caught up for the waiting period (`preference_ticks`), apart
+//! from brief lapses. The leader must have led for twice that period (the *minimum tenure*). A transfer starts a new
+//! leader term, and a failed transfer restarts the tenure, so two transfers are always at least the minimum tenure
+//! apart. Time is counted in the leader's ticks, so like cluster time it stops while there is no leader. No transfer
+//! happens during a membership change.
 //!
 //! **A flapping region** is subject to exponential backoff. Its waiting period doubles, up to `DOUBLINGS_MAX` times,
 //! when a transfer to it fails, or when it loses leadership to a less preferred region before it has led for
 //! `STABLE_FACTOR` times the minimum tenure. Each time the region does lead for that long, its waiting period is
-//! halved. Every running member observes the leader and tracks the backoff, so it does not matter which one leads next.
-//! The backoff is kept in memory, and a restart resets it.
+//! halved. Every running member observes the leader and tracks the backoff, so it does not matter which member leads
+//! next. The backoff is kept in memory, and a restart resets it.
 //!
 //! ```text
 //! better voter is caught up ──(waiting period)──► and the minimum tenure has passed ──► transfer
@@ -25,18 +26,22 @@ use strongroom_platform::mutant::{self, Mutant};
 use crate::id::{MemberId, Term};
 use crate::state::base::text::Name;
 
-/// Ticks for which a candidate can appear inactive and still remain the candidate. Each quorum check clears the
-/// leader's activity flags until the next heartbeat responses arrive.
+/// The number of ticks for which a voter may appear inactive and still remain the candidate for a leadership transfer.
+/// Healthy voters appear inactive briefly, because each Raft quorum check clears the leader's activity flags until the
+/// next heartbeat responses arrive.
 const LAPSE_TICKS: u32 = 5;
-/// A leader's minimum tenure before a transfer, as a multiple of the waiting period.
+/// How long a leader must lead before transferring leadership to a preferred region, as a multiple of the waiting
+/// period (`preference_ticks`).
 const MIN_TENURE_FACTOR: u32 = 2;
 
-/// Maximum number of times that a region's wait doubles: from a minute to about an hour with the LAN settings.
+/// The maximum number of times that backoff doubles the wait before a leadership transfer to a region. With the LAN
+/// settings, the wait grows from a minute to about an hour.
 const DOUBLINGS_MAX: u32 = 6;
-/// A region is stable once it has led for this multiple of the minimum tenure that preceded a transfer to it.
+/// How long a region must keep leadership to count as stable, as a multiple of the minimum tenure. The minimum tenure
+/// is how long a leader must lead before transferring leadership to that region.
 const STABLE_FACTOR: u32 = 8;
 
-/// Ticks after which a transfer counts as failed if its target has not become the leader.
+/// Ticks after which a leadership transfer counts as failed if its target has not become the leader.
 const TRANSFER_TIMEOUT_TICKS: u32 = 2 * LAPSE_TICKS;
 
 /// The inputs to the choice of leader.
@@ -47,7 +52,7 @@ pub(super) struct View<'a> {
     pub(super) voters: &'a BTreeSet<MemberId>,
     /// The region of each member.
     pub(super) regions: &'a BTreeMap<MemberId, Name>,
-    /// The most preferred region first.
+    /// The regions that are preferred for the leader, the most preferred first.
     pub(super) preferred: &'a [Name],
 }
 
@@ -57,13 +62,15 @@ impl View<'_> {
         self.place(self.regions.get(&member))
     }
 
-    /// Returns a region's rank.
+    /// Returns a region's position in the list of preferred leader regions. Lower is better, and unlisted regions come
+    /// last.
     fn place(&self, region: Option<&Name>) -> usize {
         let place = region.and_then(|region| self.preferred.iter().position(|it| it == region));
         place.unwrap_or(self.preferred.len())
     }
 
-    /// Returns the best-ranked voter in `ready`, or `None` if none ranks better than this member.
+    /// Returns the voter in `ready` whose region is most preferred for the leader. Returns `None` unless that region is
+    /// more preferred than this member's region.
     fn best(&self, ready: &BTreeSet<MemberId>) -> Option<MemberId> {
         let others = self.voters.intersection(ready).filter(|voter| **voter != self.me);
         let (rank, best) = others.map(|voter| (self.rank(*voter), *voter)).min()?;
@@ -75,46 +82,51 @@ impl View<'_> {
 #[derive(Clone, Copy, Debug)]
 struct Candidate {
     member: MemberId,
-    /// Ticks for which it has been eligible.
+    /// The number of ticks for which the candidate has been eligible to take over leadership.
     ticks: u32,
-    /// Consecutive ticks for which it has not appeared eligible.
+    /// The number of consecutive ticks for which the candidate has appeared ineligible to take over leadership.
     away_ticks: u32,
 }
 
-/// A region's backoff, and how long it has led since the backoff was last evaluated.
+/// The backoff that delays leadership transfers to a region, and how long the region has had the leader since the
+/// backoff was last evaluated.
 #[derive(Clone, Copy, Debug, Default)]
 struct RegionBackoff {
     doublings: u32,
     led_ticks: u32,
-    /// Whether the region has been stable since it gained leadership.
+    /// Whether the region, since it last gained leadership, has kept it long enough to count as stable (see
+    /// `STABLE_FACTOR`).
     is_steady: bool,
 }
 
-/// The transfer timers of the current leader term, and the backoff of all regions.
+/// Decides when to transfer leadership to a preferred region. Holds the timers for the current leader term and each
+/// region's backoff.
 #[derive(Debug, Default)]
 pub(super) struct Preference {
     leader_term: Option<Term>,
-    /// Ticks since the leader term began or since the last transfer attempt.
+    /// Ticks since the leader term began or since the last attempt to transfer leadership.
     tenure_ticks: u32,
     candidate: Option<Candidate>,
     /// The region of the last leader that this member saw.
     leader_region: Option<Name>,
-    /// The target region of the last transfer, until it is seen to lead.
+    /// The target region of the last leadership transfer. Cleared when a member in that region is seen to be the
+    /// leader, or when the transfer times out.
     transfer_region: Option<Name>,
-    /// The backoff of each region that has members.
+    /// For each region that has members, the backoff that delays leadership transfers to that region.
     backoff: BTreeMap<Name, RegionBackoff>,
-    /// Transfer attempts since this member was opened.
+    /// The number of attempts to transfer leadership since this member was opened.
     count: u64,
 }
 
 impl Preference {
-    /// Number of transfer attempts since the member was opened.
+    /// Number of attempts to transfer leadership since the member was opened.
     pub(super) const fn count(&self) -> u64 {
         self.count
     }
 
-    /// Advances one tick on the leader, and returns the member to transfer to now, if any. `view` is `None` if there is
-    /// no preference or a membership change is in progress. `ready` contains the members that are caught up.
+    /// Advances one tick on the leader, and returns the member that should take over leadership now, if any. `view` is
+    /// `None` if no region is preferred or a membership change is in progress. `ready` contains the members that are
+    /// caught up.
     pub(super) fn tick(
         &mut self,
         term: Term,
@@ -126,8 +138,9 @@ impl Preference {
             (self.leader_term, self.tenure_ticks, self.candidate) = (Some(term), 0, None);
         }
         self.tenure_ticks = self.tenure_ticks.saturating_add(1);
-        // Record a failed transfer before the next one can be due, however short the wait, or the failure would be
-        // lost.
+        // Count the last leadership transfer as failed once it times out, or sooner if the next transfer could already
+        // be due. Otherwise the next transfer would overwrite `transfer_region`, and the failure would cause no
+        // backoff.
         if self.tenure_ticks >= TRANSFER_TIMEOUT_TICKS.min(wait_ticks.saturating_mul(MIN_TENURE_FACTOR))
             && let Some(region) = self.transfer_region.take()
         {
@@ -159,7 +172,8 @@ impl Preference {
         }
     }
 
-    /// Advances one tick on any member that knows the current leader.
+    /// Tracks which region has the leader, and updates the regions' backoff. Called at each tick on every member that
+    /// knows the current leader.
     pub(super) fn watch(&mut self, leader: MemberId, view: &View<'_>, wait_ticks: u32) {
         self.backoff.retain(|region, _| view.regions.values().any(|it| it == region));
         let Some(region) = view.regions.get(&leader) else { return };
@@ -182,7 +196,8 @@ impl Preference {
             && view.place(Some(&before)) < view.place(Some(region))
             && self.backoff.get(&before).is_some_and(|backoff| !backoff.is_steady)
         {
-            // A more preferred region lost leadership before it was stable.
+            // The previous leader's region is more preferred, but lost leadership before it counted as stable. Wait
+            // longer before transferring back.
             self.increase_backoff(before);
         }
         let backoff = self.backoff.entry(region.clone()).or_default();
@@ -198,7 +213,7 @@ impl Preference {
         self.backoff.get(region).map_or(0, |backoff| backoff.doublings)
     }
 
-    /// Resets the timers while this member is not the leader or can't transfer.
+    /// Resets the leadership transfer timers. Called while this member is not the leader or can't transfer leadership.
     pub(super) fn reset(&mut self) {
         (self.leader_term, self.candidate) = (None, None);
     }
@@ -296,7 +311,8 @@ mod tests {
         assert_eq!(handed, Some(10));
     }
 
-    /// Simulates a flapping preferred region, and returns the number of transfers to it.
+    /// Simulates a preferred region that repeatedly goes down and comes back, and returns the number of leadership
+    /// transfers to that region.
     fn transfers_to_flapping_region(up_ticks: u32, down_ticks: u32, ticks: u32) -> u32 {
         let group = Group::new();
         let mut preference = Preference::default();
@@ -322,7 +338,7 @@ mod tests {
 
     #[test]
     fn backoff_stops_transfers_to_a_flapping_region() {
-        // Each up period would be long enough for a transfer if there were no backoff.
+        // Without backoff, the region would stay up long enough to receive leadership each time it comes back.
         let (up_ticks, down_ticks) = (8 * WAIT_TICKS, 2 * LAPSE_TICKS);
         let count = transfers_to_flapping_region(up_ticks, down_ticks, 20_000);
         assert!((1..=5).contains(&count), "{count}");

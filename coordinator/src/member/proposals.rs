@@ -1,4 +1,4 @@
-//! Tracks the requests that wait for their log entries.
+//! Tracks the requests that are waiting for their Raft log entries to be applied.
 //!
 //! A proposal whose outcome is not known is always answered "unknown", never "failed".
 
@@ -17,7 +17,7 @@ pub(super) struct Proposals {
     waiting: BTreeMap<LogIndex, Waiting>,
 }
 
-/// A request that waits for its entry.
+/// A request that is waiting for its Raft log entry to be applied.
 struct Waiting {
     term: Term,
     ticket: Ticket,
@@ -25,7 +25,8 @@ struct Waiting {
 }
 
 impl Proposals {
-    /// Tracks an accepted proposal, or answers a refused one.
+    /// If Raft accepted the proposal, tracks the request until its log entry is applied. Otherwise answers the request
+    /// immediately.
     pub(super) fn note(&mut self, proposed: Result<Position, ProposeError>, ticket: Ticket, out: &mut dyn Outbox) {
         match proposed {
             Ok(at) => {
@@ -38,14 +39,15 @@ impl Proposals {
         }
     }
 
-    /// Answers the request that waits for an applied entry, if any.
+    /// Answers the request, if any, that was waiting for the log entry at `at` to be applied.
     pub(super) fn applied(&mut self, at: Position, outcome: &Outcome, out: &mut dyn Outbox) {
         let Some(Waiting { term, ticket, .. }) = self.waiting.remove(&at.index) else { return };
         let answer = if term == at.term { Answer::Applied { at, outcome: outcome.clone() } } else { unknown() };
         out.answer(ticket, answer);
     }
 
-    /// Answers all requests as unknown after a loss of leadership, since their entries may still commit.
+    /// Answers all pending requests with `Answer::Unknown` after a loss of leadership, since their log entries may
+    /// still commit.
     pub(super) fn fail_all(&mut self, out: &mut dyn Outbox) {
         for (_, waiting) in std::mem::take(&mut self.waiting) {
             out.answer(waiting.ticket, unknown());

@@ -29,8 +29,8 @@ pub(super) fn note(disk: &Arc<dyn Disk>, why: &dyn Error) -> Result<(), DiskErro
     durable_replace(disk, PATH, text.as_bytes())
 }
 
-/// Returns a callback that writes the marker when redb panics. The member would write it too, but the panic may abort
-/// the process first.
+/// Returns a callback that writes the quarantine marker when redb panics. The member's normal error handling also
+/// writes the marker, but the panic may abort the process before that handling runs.
 pub(super) fn on_store_panic(disk: Arc<dyn Disk>) -> impl FnOnce() + 'static {
     move || {
         if let Err(error) = note(&disk, &StoreError::from(DatabasePanic)) {
@@ -39,8 +39,8 @@ pub(super) fn on_store_panic(disk: Arc<dyn Disk>) -> impl FnOnce() + 'static {
     }
 }
 
-/// Returns the marker's text, if it exists. The marker is rewritten, because its writer may have died before it was
-/// durable.
+/// Returns the text of the quarantine marker, if the marker exists. Also rewrites the marker durably, because the
+/// process that wrote it may have died before syncing it.
 pub(crate) fn read(disk: &Arc<dyn Disk>) -> Result<Option<String>, DiskError> {
     let bytes = disk.read_if_there(PATH, NOTE_BYTES_MAX)?;
     if let Some(bytes) = &bytes

@@ -2,7 +2,7 @@
 //!
 //! Waiting reads are batched into one Raft read-index request, and served once the state has applied the returned
 //! index. A request from another term is dropped regardless of its result, because leadership may have changed in
-//! between. The `raft` crate drops requests silently, so they also time out.
+//! between. The `raft` crate drops requests silently, so read-index requests also have a timeout.
 
 use std::collections::BTreeMap;
 
@@ -76,7 +76,7 @@ impl Reads {
         self.answered.extend(request.map(|request| (index, request.tickets)));
     }
 
-    /// Serves the reads whose index has been applied.
+    /// Serves each pending read once the state machine has applied the log up to that read's Raft read index.
     pub(super) fn serve(&mut self, machine: &Machine, out: &mut dyn Outbox) {
         let applied = machine.position().index;
         for (_, tickets) in self.answered.extract_if(.., |(index, _)| *index <= applied) {

@@ -1,9 +1,11 @@
-//! Applies the members' regions on the leader: the cross-region commit rule, and the preferred leader region.
+//! Enforces two rules on the leader: the cross-region commit rule, which requires an entry to be stored in two regions
+//! before it commits, and the preferred leader region.
 //!
-//! The rules are cached, and reread only when they or the members change. The rule in force is that of the applied
-//! state. Therefore, when regions matter, a new leader accepts no proposals and serves no reads until it has applied
-//! all entries committed before its term. Reads also wait until everything they would see is replicated across regions,
-//! because a leader that did not know the rule yet may have committed entries by a simple majority.
+//! The rules are cached, and reread only when they or the members change. The commit rule in force is the rule in the
+//! applied state. Therefore, if the voters span several regions or a membership change is pending, a new leader accepts
+//! no proposals and serves no reads until it has applied all entries committed before its term. Reads also wait until
+//! everything they would see is replicated across regions, because a leader that did not know the rule yet may have
+//! committed entries by a simple majority.
 //!
 //! **Turning the rule off** (a *waiver*) can't wait for unreachable regions. The command is proposed even if the
 //! leader's backlog is full. It takes effect as soon as *a majority has stored the command itself*, and also covers all
@@ -40,24 +42,28 @@ use crate::state::{Command, Configuration, Machine, Request, Unreadable};
 /// The leader's cache of the region rules and the members' regions.
 #[derive(Default)]
 pub(super) struct RegionRules {
-    /// The state's generation and change counter at the time the rules were read.
+    /// The state file's generation and the state's change counter when `rules` and `regions` were cached. The cache is
+    /// reread when either number changes.
     read: Option<(u64, u64)>,
     rules: RulesRow,
     regions: BTreeMap<MemberId, Name>,
-    /// The leader term to which the following fields apply.
+    /// The Raft term in which this member, as the leader, computed `waiting` and `waiver`.
     leader_term: Option<Term>,
-    /// Unapplied requests that affect the commit rule. `None` if they are not all known.
+    /// The requests in unapplied log entries that affect the cross-region commit rule. `None` if some of those requests
+    /// may be unknown.
     waiting: Option<BTreeMap<LogIndex, Waiting>>,
-    /// The index of an unapplied entry that is certain to turn the rule off.
+    /// The index of an unapplied Raft log entry that is certain to turn off the cross-region commit rule.
     waiver: Option<LogIndex>,
     /// Whether `waiver` must be recomputed.
     is_stale: bool,
-    /// The term and regions last passed to the Raft node.
+    /// The Raft term in which the commit rule was last set on the Raft node, and the regions that were passed to
+    /// `commit_across`.
     last_set: Option<(Term, Option<RegionNumbers>)>,
 }
 
 impl RegionRules {
-    /// On a leader, updates Raft's commit rule from the state and the unapplied commands. Returns whether it changed.
+    /// On a leader, tells the Raft node whether commits must span regions, according to the applied state and the
+    /// unapplied commands. Returns whether the setting changed.
     pub(super) fn update(
         &mut self,
         group: &mut Group,
@@ -90,18 +96,19 @@ impl RegionRules {
         Ok(true)
     }
 
-    /// Whether Raft is set to commit across regions.
+    /// Whether the Raft node currently requires an entry to be stored in two regions before the entry commits.
     fn is_in_force(&self) -> bool {
         self.last_set.as_ref().is_some_and(|(_, regions)| regions.is_some())
     }
 
-    /// Whether a command would turn the rule off if the state machine accepted it.
+    /// Whether a command, if the state machine accepted it, would turn off the cross-region commit rule.
     pub(super) const fn may_waive(command: &Command) -> bool {
         matches!(command, Command::SetCommitRule(SetCommitRule { rule: CommitRule::AnyMajority, .. }))
     }
 
-    /// Whether a request, appended next, would be the first entry that is certain to turn the rule off. Such a request
-    /// is proposed regardless of the backlog, and there is never more than one.
+    /// Whether `request`, if appended to the Raft log now, would be the first entry that is certain to turn off the
+    /// cross-region commit rule. Such a request is proposed even if the leader's backlog is full. At most one such
+    /// request is pending at a time.
     pub(super) fn would_waive(
         &self,
         group: &Group,
@@ -117,7 +124,8 @@ impl RegionRules {
         Ok(turned_off(machine, &with_it)? == Some(next))
     }
 
-    /// Records a proposed request.
+    /// Tracks the request just proposed at log index `index`. `waiting` is `None` if the request can't affect the
+    /// cross-region commit rule.
     pub(super) fn proposed(&mut self, index: LogIndex, waiting: Option<Waiting>) {
         if let (Some(all), Some(waiting)) = (&mut self.waiting, waiting) {
             all.insert(index, waiting);
@@ -125,7 +133,9 @@ impl RegionRules {
         }
     }
 
-    /// Whether a proposal made now could commit under an outdated rule, or a read could see such an entry.
+    /// Whether a new leader must hold back proposals and reads because it may not know the current cross-region commit
+    /// rule yet. A proposal could otherwise commit under an outdated rule, or a read could see an entry committed that
+    /// way.
     pub(super) fn must_wait(&self, group: &Group, configuration: &Configuration) -> bool {
         let regions_matter = self.regions_of(configuration).len() > 1 || group.has_pending_change();
         regions_matter && !group.has_applied_own_term()
@@ -139,7 +149,7 @@ impl RegionRules {
         Some(View { me, voters: &configuration.voters, regions: &self.regions, preferred: &self.rules.preferred })
     }
 
-    /// Collects the log entries after `applied` that affect the rule.
+    /// Collects the log entries after `applied` that affect the cross-region commit rule.
     fn read_log(&mut self, group: &Group, applied: LogIndex) {
         let mut waiting = BTreeMap::new();
         let is_whole = group.requests_behind(applied, |index, bytes| {
@@ -175,7 +185,7 @@ impl RegionRules {
         Ok(())
     }
 
-    /// Returns the regions to commit across, or `None` if any majority is enough.
+    /// Returns the members' regions if a commit must span regions, or `None` if any majority is enough.
     fn wanted(&self, configuration: &Configuration, is_waived: bool) -> Option<RegionNumbers> {
         let regions = self.regions_of(configuration);
         if self.rules.commit.rule == CommitRule::AnyMajority || is_waived || regions.len() < 2 {
@@ -193,35 +203,39 @@ impl RegionRules {
     }
 }
 
-/// Whether a majority has stored the waiver at `at`, so that it can take effect.
+/// Whether a majority has stored the log entry at `at`, which turns off the cross-region commit rule. Only then may the
+/// entry take effect.
 fn is_stored_by_majority(group: &mut Group, at: LogIndex) -> bool {
     mutant::is_active(Mutant::WaiverBeforeMajority) || group.majority_has(at)
 }
 
-/// Returns the first command to turn the rule off, even if it would be rejected. Used only by a mutant (a bug injected
-/// by tests).
+/// Returns the log index of the first command that turns off the cross-region commit rule, even if the state machine
+/// would reject the command. Used only by a mutant (a bug injected by tests).
 fn first_waiver_unchecked(waiting: &BTreeMap<LogIndex, Waiting>) -> Option<LogIndex> {
     let is_off = |it: &Waiting| matches!(it, Waiting::Rule { order, .. } if order.rule == CommitRule::AnyMajority);
     waiting.iter().find(|(_, it)| is_off(it)).map(|(index, _)| *index)
 }
 
 impl Member {
-    /// Updates Raft's commit rule from the state. Returns whether it changed, in which case Raft may have more work.
+    /// Tells the Raft node whether the state requires commits to span regions. Returns whether the setting changed, in
+    /// which case Raft may have more work.
     pub(super) fn update_commit_rule(&mut self) -> Result<bool, MemberError> {
         Ok(self.region_rules.update(&mut self.group, &mut self.core.machine, self.core.generation)?)
     }
 
-    /// Whether a request is the waiver that turns the rule off.
+    /// Whether `request` would be the first pending request that is certain to turn off the cross-region commit rule.
     pub(super) fn is_waiver(&mut self, request: &Request) -> Result<bool, MemberError> {
         if !RegionRules::may_waive(&request.command) {
             return Ok(false);
         }
-        // This member may have become the leader since the last Ready iteration.
+        // Refresh the cached commit rule first, because this member may have become the leader since Raft's `Ready`
+        // loop last ran.
         self.update_commit_rule()?;
         Ok(self.region_rules.would_waive(&self.group, &mut self.core.machine, request)?)
     }
 
-    /// Whether reads must wait for the rule to be known, or for the data to be replicated across regions.
+    /// Whether reads must wait, either until this leader knows the current cross-region commit rule, or until the
+    /// entries that a read would see are replicated across regions.
     pub(super) fn reads_must_wait(&mut self) -> bool {
         let configuration = self.core.machine.configuration();
         if self.group.standing().role != Role::Leader {
@@ -236,7 +250,8 @@ impl Member {
         self.core.reads.ask(&mut self.group, self.core.identity.boot, out)
     }
 
-    /// Whether this member is the leader and must learn the current rule before it accepts proposals.
+    /// Whether this member is the leader and must learn the current cross-region commit rule before it accepts
+    /// proposals.
     pub(super) fn proposals_must_wait(&self) -> bool {
         let is_leader = self.group.standing().role == Role::Leader;
         is_leader && self.region_rules.must_wait(&self.group, self.core.machine.configuration())
@@ -265,12 +280,13 @@ impl Member {
             .collect();
         if let Some(to) = self.preference.tick(standing.term, Some(&view), &ready, wait_ticks) {
             tracing::info!(%to, "leadership is handed over to a region that is preferred");
-            // A failed transfer is not an error: it is retried after another minimum tenure.
+            // A failed leadership transfer is not an error. It is retried once the minimum interval between transfers
+            // has passed.
             self.group.transfer(to).ok();
         }
     }
 
-    /// Whether this member is the leader and currently commits across regions.
+    /// Whether this member is the leader and currently commits an entry only after it is stored in two regions.
     pub fn agrees_across_regions(&self) -> bool {
         self.region_rules.is_in_force()
     }

@@ -4,9 +4,10 @@
 //! needed ─► copied between two flushes ─► packed and verified, while flushes continue ─► offered ─► sent
 //! ```
 //!
-//! Manages the copy of the state for members that are behind the compacted log, and the staged snapshot received from a
-//! leader. A copy is made between two flushes, because redb modifies its file in place. An incoming snapshot is
-//! verified before Raft sees it, and replaces the state atomically with one log frame.
+//! A leader sends a copy of its state file to members that need log entries that it has already compacted. The receiver
+//! stages that snapshot in a temporary file. The state file is copied between two flushes, because redb modifies its
+//! file in place. An incoming snapshot is verified before Raft sees it, and writing one frame to the Raft log switches
+//! to the new state atomically.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -30,7 +31,8 @@ use crate::store::{self, StoreError};
 /// Maximum number of queued requests to copy the state for a backup.
 const COPY_REQUESTS_MAX: usize = 4;
 
-/// The outgoing snapshot and the staged incoming one.
+/// A member's Raft snapshots: the one that it prepares for other members, and the one that it has received but not yet
+/// installed.
 #[derive(Default)]
 pub(super) struct Snapshots {
     copying: Option<Copying>,
@@ -40,31 +42,33 @@ pub(super) struct Snapshots {
     counter: u64,
     /// Queued requests to copy the state for a backup.
     asked: VecDeque<Ticket>,
-    /// Ticks until a failed copy is retried. Flushes run in the meantime.
+    /// Ticks until the next attempt to copy the state file after a failure. State flushes continue in the meantime.
     pause_ticks: u32,
-    /// Number of transfers in progress. The prepared copy does not expire while there are any.
+    /// The number of Raft snapshot transfers in progress. The `prepared` snapshot does not expire during a transfer.
     being_sent: u32,
-    /// Members whose snapshot was withdrawn before it was sent. Raft must be notified.
+    /// Members to which Raft tried to send a snapshot that was no longer available. Raft must be told that these
+    /// transfers failed.
     unsent: Vec<MemberId>,
 }
 
-/// A copy in progress, with the metadata of the state being copied.
+/// A copy of the state file that is still being written, with the metadata of that state.
 struct Copying {
     facts: SnapshotFacts,
     generation: u64,
     digest: StateDigest,
-    /// The request for the copy, or `None` if the copy is a snapshot for other members.
+    /// The backup request that this copy of the state is for, or `None` if the copy is a Raft snapshot for other
+    /// members.
     asked: Option<Ticket>,
 }
 
-/// A copy that is being packed.
+/// A copy of the state file that is being converted to the portable format of a Raft snapshot.
 struct Packing {
     facts: SnapshotFacts,
-    /// Dropped with the member, which cancels the job.
+    /// Keeps the packing job running. Dropping the member drops this handle, which cancels the job.
     _wanted: Arc<()>,
 }
 
-/// A copy that can be sent.
+/// A Raft snapshot that is ready to be sent to other members.
 struct Prepared {
     facts: SnapshotFacts,
     file: TemporaryFile,
@@ -76,7 +80,8 @@ impl Snapshots {
         self.copying.is_some()
     }
 
-    /// Returns the index after which recipients of the current copy need the log, or `otherwise` if there is no copy.
+    /// Returns the log index of the outgoing Raft snapshot, or `otherwise` if there is none. The snapshot's recipients
+    /// will need the log entries after that index.
     pub(super) fn needed_from(&self, otherwise: u64) -> u64 {
         let facts = self.prepared.as_ref().map(|prepared| &prepared.facts);
         let facts = facts.or(self.packing.as_ref().map(|packing| &packing.facts));
@@ -84,7 +89,8 @@ impl Snapshots {
         facts.map_or(otherwise, |facts| facts.index)
     }
 
-    /// Returns the job that sends the prepared copy, if the message refers to that copy.
+    /// Returns the job that sends the prepared Raft snapshot to `to`, if the message in `envelope` refers to that
+    /// snapshot.
     pub(super) fn job(&mut self, to: MemberId, envelope: Envelope) -> Option<SnapshotJob> {
         let Some(Content::Log(LogMessage { snapshot: Some(facts), .. })) = &envelope.content else { return None };
         let index = facts.index;
@@ -97,24 +103,25 @@ impl Snapshots {
         Some(SnapshotJob { to, path: prepared.file.path().to_owned(), envelope })
     }
 
-    /// Records that a transfer finished, successfully or not.
+    /// Records that the transfer of a Raft snapshot finished, successfully or not.
     pub(super) fn sent(&mut self) {
         self.being_sent = self.being_sent.saturating_sub(1);
     }
 
-    /// Takes the members whose snapshot was withdrawn before it was sent.
+    /// Takes the list of members to which Raft tried to send a snapshot that was no longer available.
     pub(super) fn take_unsent(&mut self) -> Vec<MemberId> {
         std::mem::take(&mut self.unsent)
     }
 
-    /// Drops a staged snapshot that Raft did not accept.
+    /// Drops the received Raft snapshot if it is still staged, which means that Raft did not accept it.
     pub(super) fn forget_unused(&mut self) {
         self.staged = None;
     }
 }
 
 impl Member {
-    /// Starts a copy if one is needed, and drops a prepared copy that has been idle for too long.
+    /// Starts copying the state file if a Raft snapshot or a state backup is needed. Drops a prepared Raft snapshot
+    /// that has been unused for too long.
     pub(super) fn tick_snapshots(&mut self, out: &mut dyn Outbox) -> Result<(), MemberError> {
         self.core.snapshots.pause_ticks = self.core.snapshots.pause_ticks.saturating_sub(1);
         let is_asked = !self.core.snapshots.asked.is_empty();
@@ -129,11 +136,11 @@ impl Member {
         Ok(())
     }
 
-    /// Whether another member needs a snapshot and a copy for it may start.
+    /// Whether another member needs a Raft snapshot, and this member may now start copying its state file to make one.
     pub(super) fn needs_copy(&self) -> bool {
         let snapshots = &self.core.snapshots;
         let is_leader = self.standing.role == Role::Leader;
-        // Every copy of corrupt rows would fail verification again.
+        // Don't copy a state that may be corrupt: each new copy would fail verification again.
         let is_sound = matches!(self.core.integrity, Integrity::Intact | Integrity::Rescanned);
         let is_free = snapshots.pause_ticks == 0 && snapshots.packing.is_none();
         self.group.is_snapshot_wanted() && is_leader && is_sound && is_free
@@ -143,8 +150,8 @@ impl Member {
         if self.core.flushing.is_some() && !self.core.is_waiting() {
             return Ok(());
         }
-        // The state store is at the last flush, not at the last applied entry. A member that is missing from the
-        // flushed configuration could not use the copy.
+        // The state file reflects the last flush, not the last applied log entry. A member that was added since that
+        // flush could not use a copy of the file, so flush first if the membership has changed.
         let flushed = Machine::open(Arc::clone(&self.core.store) as Arc<dyn Base>)?;
         if flushed.configuration() != self.core.machine.configuration() {
             return self.flush_if_due(true, out);
@@ -201,7 +208,7 @@ impl Member {
     pub(super) fn packed(&mut self, generation: u64, result: Result<Packed, PackError>) -> Result<(), MemberError> {
         let packing = self.core.snapshots.packing.take();
         if generation != self.core.generation {
-            // The state was replaced during packing.
+            // The member's state was replaced while this Raft snapshot was being packed, so the result is obsolete.
             return Ok(());
         }
         match (result, packing) {
@@ -230,7 +237,8 @@ impl Member {
     /// Passes a staged snapshot to Raft, which may install it in the next Ready iteration.
     pub(super) fn staged(&mut self, staged: Box<Staged>) -> Result<(), MemberError> {
         if self.core.snapshots.staged.is_some() {
-            // Raft may have accepted the previous snapshot, which must stay staged until the iteration ends.
+            // Ignore the new Raft snapshot. Raft may have accepted the previous one, which must stay staged until the
+            // Ready iteration ends.
             return Ok(());
         }
         let envelope = staged.envelope.clone();
@@ -244,7 +252,7 @@ impl Member {
 }
 
 impl Core {
-    /// Takes the staged snapshot if it is at position `at`.
+    /// Takes the received Raft snapshot that awaits installation, if it is at log position `at`.
     pub(super) fn take_staged(&mut self, at: Position) -> Option<Box<Staged>> {
         self.snapshots.staged.take_if(|staged| staged.machine.position() == at)
     }

@@ -33,7 +33,7 @@ impl TemporaryFile {
         self.disk.as_ref()
     }
 
-    /// The same disk as a shared handle, for callers that keep writing to it.
+    /// Returns a shared handle to the disk that stores the file, for callers that keep writing to the disk.
     pub(super) const fn shared_disk(&self) -> &Arc<dyn Disk> {
         &self.disk
     }

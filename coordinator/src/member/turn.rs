@@ -63,7 +63,8 @@ impl Handler for Turn<'_> {
         let generation = self.core.generation + 1;
         let disk = &self.core.disk;
         let path = store::path(generation);
-        // Any existing file of this generation is from an interrupted installation. The log never referred to it.
+        // If a state file of this generation exists, an interrupted installation of a Raft snapshot left it behind. The
+        // Raft log never referred to that file, so it can be deleted.
         store::discard(disk, &path)?;
         disk.rename_no_replace(staged.file.path(), &path)?;
         disk.sync_dir(store::DIR)?;
@@ -88,8 +89,10 @@ impl Handler for Turn<'_> {
 }
 
 impl Turn<'_> {
-    /// Answers the request that waits for the entry. Also compares state digests with the peers at fixed intervals of
-    /// entries and of cluster time, which fall on the same entries on every member.
+    /// Answers the request that waits for the log entry at `at`.
+    ///
+    /// Also compares state digests with the other members, after a fixed number of entries and after a fixed period of
+    /// cluster time. Both are derived from the log, so all members take their digests at the same entries.
     fn applied(&mut self, at: Position, outcome: &Outcome, before: Stamp) -> Result<(), MemberError> {
         self.core.proposals.applied(at, outcome, self.out);
         self.out.applied(at, outcome);

@@ -36,11 +36,11 @@ pub enum CallerKind {
 pub struct Caller {
     /// The kind of caller.
     pub kind: CallerKind,
-    /// Whether no operator who can administer the cluster is registered yet.
+    /// Whether the cluster is still being bootstrapped: it has no registered operator who can administer it.
     pub is_founding: bool,
     /// Whether the caller's identity is on the deny-list.
     pub is_denied: bool,
-    /// Whether the request is within the scope of the caller's roles.
+    /// Whether the request is within the caller's scope. A scope limits an operator's roles to certain sources.
     pub is_in_scope: bool,
 }
 

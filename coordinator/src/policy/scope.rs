@@ -1,4 +1,5 @@
-//! Decides whether a command stays within the sources to which an operator's roles are limited.
+//! An operator's roles can be limited to certain sources, called a scope. This module checks whether a command stays
+//! within that scope.
 
 use strongroom_access::Scope;
 use strongroom_access::messages::Change;
@@ -7,7 +8,8 @@ use crate::state::access::ChangeAccess;
 use crate::state::access::query::{covers, covers_all, covers_request};
 use crate::state::{Command, Rows, Unreadable, query};
 
-/// Whether a scope covers a command. A command about the whole cluster is in no scope.
+/// Whether an operator who is limited to the sources in `scope` stays within them with `command`. No scope covers a
+/// command that affects the whole cluster.
 pub fn covers_command(rows: &Rows, scope: &Scope, command: &Command) -> Result<bool, Unreadable> {
     let source = match command {
         Command::OpenSession(_)

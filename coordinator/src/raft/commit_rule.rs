@@ -6,11 +6,11 @@
 //! voter. The rule always requires at least a majority, so an election never loses a committed entry.
 //!
 //! **Turning the rule off** makes the crate immediately commit everything that a majority has. So the rule is turned
-//! off only when a majority has stored both the command itself and an entry of the leader's term
+//! off only when a majority has stored both the command that turns it off and an entry of the leader's term
 //! ([`Group::majority_has`]). No pending entry then commits before the command does.
 //!
-//! Commit groups are kept in memory, and a newly added voter has none. The member reassigns them whenever it becomes
-//! the leader, the membership changes, or a member's region changes.
+//! Commit groups are kept in memory, and a newly added voter has none. A member reassigns all commit groups whenever it
+//! becomes the leader, the membership changes, or a member's region changes.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -25,12 +25,12 @@ use crate::id::{LogIndex, MemberId};
 /// The region of each member, as an arbitrary number.
 pub type RegionNumbers = BTreeMap<MemberId, NonZeroU64>;
 
-/// Bytes of entries read at a time.
+/// The number of bytes of Raft log entries to read at a time.
 const PAGE_BYTES: u64 = 1024 * 1024;
 
 impl Group {
-    /// Commits across these regions from now on, or by any majority if `None`. Entries that meet the new rule commit
-    /// immediately.
+    /// Sets the commit rule. With `regions`, a log entry must be stored on a majority and in two regions. With `None`,
+    /// any majority is enough. Pending entries that meet the new rule commit immediately.
     pub fn commit_across(&mut self, regions: Option<&RegionNumbers>) {
         let raft = &mut self.node.raft;
         let regions = regions.filter(|_| !mutant::is_active(Mutant::CommitInOneRegion));
@@ -38,7 +38,8 @@ impl Group {
             raft.enable_group_commit(false);
             return;
         };
-        // Enable the rule before changing the groups, so that nothing commits too early in between.
+        // Enable cross-region commit before reassigning the commit groups, so that no log entry commits too early
+        // between the two steps.
         raft.enable_group_commit(true);
         raft.clear_commit_group();
         let groups: Vec<(u64, u64)> = regions.iter().map(|(id, region)| (id.number(), region.get())).collect();
@@ -68,8 +69,8 @@ impl Group {
         reached >= index.0 && raft.raft_log.term(reached).is_ok_and(|term| term == raft.term)
     }
 
-    /// Whether all committed entries are replicated across the configured regions; always true if none are set. Entries
-    /// committed under another rule might be in only one region until more members have them.
+    /// Whether all committed log entries satisfy cross-region commit. Always true if that rule is off. Entries that
+    /// committed before the rule changed might be in only one region until more members receive them.
     pub fn lies_across(&mut self) -> bool {
         let raft = &mut self.node.raft;
         !raft.group_commit() || raft.mut_prs().maximal_committed_index().0 >= raft.raft_log.committed

@@ -50,18 +50,19 @@ const KNOWN_FLAGS: u8 = HARD | FLOOR | RESET | ENTRIES;
 pub struct DurableRaftState {
     /// The newest term that the member has seen.
     pub term: Term,
-    /// The member that it voted for in that term.
+    /// The candidate that this member voted for in `term`.
     pub vote: Option<MemberId>,
     /// Entries up to here are committed.
     pub commit: LogIndex,
 }
 
-/// The compaction point: all entries up to `position` are in the state of `generation`.
+/// The point up to which the Raft log has been compacted. The state file numbered `generation` contains the effects of
+/// all entries up to `position`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CompactionPoint {
     /// The last compacted entry.
     pub position: Position,
-    /// The generation of the state file that contains it.
+    /// The generation number of the state file that contains the effects of the compacted entries.
     pub generation: u64,
 }
 
@@ -116,7 +117,7 @@ impl Header {
         payload.len() == self.payload_len && (mutant::is_active(Mutant::FramesUnverified) || is_whole())
     }
 
-    /// The frame's own position in the chain.
+    /// Returns this frame's sequence number and checksum, to which the next frame links.
     pub(super) const fn link(&self) -> Link {
         Link { sequence: self.sequence, crc: self.crc }
     }
@@ -132,7 +133,8 @@ pub(super) const fn stride(payload_len: usize) -> u64 {
     ((HEADER_BYTES + payload_len) as u64).div_ceil(SECTOR_BYTES) * SECTOR_BYTES
 }
 
-/// Encodes the frame that follows `before`. Returns its bytes and its position in the chain.
+/// Encodes the frame that follows `before`. Returns its bytes and the `Link` (sequence number and checksum) for the
+/// next frame to follow.
 pub(super) fn encode_frame(identity: &LogIdentity, address: Address, before: Link, payload: &[u8]) -> (Vec<u8>, Link) {
     let sequence = before.sequence + 1;
     let crc = checksum(identity, address, Link { sequence, crc: before.crc }, payload);

@@ -34,8 +34,8 @@ const BATCH_BYTES_MAX: u64 = 1024 * 1024;
 const COMMITTED_BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// Maximum number of unacknowledged messages to one member.
 const IN_FLIGHT_MAX: usize = 128;
-/// Bytes that a leader accepts above its uncommitted limit, for the command that turns off cross-region commit and so
-/// unblocks all pending entries. Equal to the maximum request size.
+/// The number of bytes by which a leader may exceed its limit on uncommitted log entries. They are reserved for the
+/// command that turns off cross-region commit, which unblocks all pending entries. Equal to the maximum request size.
 const URGENT_BYTES_MAX: u64 = REQUEST_BYTES_MAX as u64;
 
 /// Receives the effects of the Ready loop, in the order in which they occur.
@@ -55,11 +55,11 @@ pub trait Handler {
     /// Reports a read index: the read with this token may be served once `index` is applied.
     fn read(&mut self, token: &[u8], index: LogIndex);
 
-    /// Makes the snapshot staged at `at` durable as a new generation, and returns the new compaction point. The
-    /// snapshot must not be used yet.
+    /// Durably stores the received Raft snapshot for position `at` as a new generation of the state file, and returns
+    /// the log's new compaction point. The handler must not use the new state until `installed` is called.
     fn install(&mut self, at: Position) -> Result<CompactionPoint, Self::Error>;
 
-    /// The log has switched to the installed snapshot, so the previous state is obsolete.
+    /// Called once the Raft log refers to the newly installed Raft snapshot. The previous state file is then obsolete.
     fn installed(&mut self) -> Result<(), Self::Error>;
 }
 
@@ -77,15 +77,15 @@ pub enum Role {
 /// A member's current Raft status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftStatus {
-    /// Its role.
+    /// The member's Raft role.
     pub role: Role,
-    /// Its term.
+    /// The member's current term.
     pub term: Term,
-    /// The leader it knows.
+    /// The leader, if the member knows one.
     pub leader: Option<MemberId>,
-    /// The commit index that it knows.
+    /// The highest log index that the member knows to be committed.
     pub committed: LogIndex,
-    /// The index of its last entry.
+    /// The index of the last entry in the member's log.
     pub last: LogIndex,
 }
 
@@ -98,7 +98,7 @@ pub enum ProposeError {
         /// The leader, if known.
         leader: Option<MemberId>,
     },
-    /// Too much is uncommitted, or a leadership transfer or another membership change is in progress.
+    /// Too many log entries are uncommitted, or a leadership transfer or another membership change is in progress.
     #[error("the leader is temporarily not accepting requests")]
     Busy,
 }
@@ -108,11 +108,11 @@ pub enum ProposeError {
 pub struct Progress {
     /// The member.
     pub member: MemberId,
-    /// Entries up to here are known to be on its disk.
+    /// The log entries up to this index are known to be on the member's disk.
     pub matched: LogIndex,
-    /// Whether it has responded since the leader's last quorum check.
+    /// Whether the member has responded since the leader's last quorum check.
     pub is_active: bool,
-    /// Whether it waits for a snapshot.
+    /// Whether the member is waiting for a Raft snapshot.
     pub needs_snapshot: bool,
 }
 
@@ -136,7 +136,8 @@ pub struct GroupConfig {
 }
 
 impl Group {
-    /// Resumes from an opened log. `applied` is the state's position, and `configuration` is the one at that position.
+    /// Restarts the Raft node from an opened log. `applied` is the position of the last entry applied to the state, and
+    /// `configuration` is the membership at that position.
     pub fn resume(
         opened: OpenedLog,
         me: MemberId,
@@ -160,12 +161,13 @@ impl Group {
             read_only_option: ReadOnlyOption::Safe,
             max_size_per_msg: BATCH_BYTES_MAX,
             max_inflight_msgs: IN_FLIGHT_MAX,
-            // The crate's limit can't be below one message. Our own limit is enforced when proposing.
+            // The `raft` crate requires this limit to be at least the size of one message. The exact
+            // `uncommitted_bytes_max` is enforced in `propose`.
             max_uncommitted_size: uncommitted_bytes_max.max(BATCH_BYTES_MAX).saturating_add(URGENT_BYTES_MAX),
             max_committed_size_per_ready: COMMITTED_BYTES_MAX,
             ..Config::default()
         };
-        // The crate rejects inconsistent settings, and an applied index outside the log.
+        // The `raft` crate rejects inconsistent settings, and an applied index outside the log.
         let node = RawNode::new(&config, cache, &super::trace::logger()).map_err(|_| LogError::Unusable)?;
         let jitter = Jitter::new(timing, seed);
         let mut group = Self { me, node, log, jitter, quiet_ticks: 0, uncommitted_bytes_max };
@@ -237,20 +239,21 @@ impl Group {
         Ok(())
     }
 
-    /// Starts an election immediately, for a sole voter. The crate refuses while a committed membership change is
-    /// unapplied.
+    /// Starts an election immediately, for a member that is the only voter. The `raft` crate refuses to do so while a
+    /// committed membership change is unapplied.
     pub fn campaign(&mut self) {
         drop(self.node.campaign());
     }
 
-    /// Handles a message from an authenticated member. New entries are accepted only if there is room for them.
+    /// Handles a message from an authenticated member. New log entries are accepted only if `takes_entries` is set and
+    /// the log has disk space.
     pub fn receive(&mut self, from: MemberId, message: LogMessage, takes_entries: bool) -> Result<(), Verdict> {
         let malformed = |error: InvalidMessage| Verdict::Malformed { what: error.what };
         let mut message = wire::from_wire(message, from, self.me).map_err(malformed)?;
         ingress::check(&mut message, &self.node.raft)?;
         let is_append = message.get_msg_type() == MessageType::MsgAppend && !message.entries.is_empty();
         if is_append && !(takes_entries && self.log.has_room()) {
-            // Drop the append, as if this member were down, because it might not fit on disk or in memory.
+            // The new entries might not fit on disk or in memory. Drop the message, as if this member were down.
             return Ok(());
         }
         self.step(message);
@@ -264,15 +267,15 @@ impl Group {
         self.propose_urgent(bytes)
     }
 
-    /// Proposes a command that unblocks the pending entries, ignoring the uncommitted limit. Only `URGENT_BYTES_MAX`
-    /// extra bytes are reserved for such commands.
+    /// Proposes a command even if the limit on uncommitted bytes is reached. Meant for a command that lets the pending
+    /// log entries commit, by turning off cross-region commit. Only `URGENT_BYTES_MAX` extra bytes are reserved for it.
     pub fn propose_urgent(&mut self, bytes: Vec<u8>) -> Result<Position, ProposeError> {
         self.require_room()?;
         let proposed = self.node.propose(Vec::new(), bytes);
         self.proposed(proposed.is_ok())
     }
 
-    /// Proposes a membership change. An empty change leaves a joint configuration.
+    /// Proposes a membership change. An empty change ends joint consensus.
     pub(super) fn propose_change(&mut self, change: ConfChangeV2, context: Vec<u8>) -> Result<Position, ProposeError> {
         self.require_room()?;
         self.require_uncommitted_room(context.len())?;
@@ -307,26 +310,28 @@ impl Group {
         self.set_election_timeout();
     }
 
-    /// Reports the result of a snapshot transfer.
+    /// Reports the result of a Raft snapshot transfer.
     pub fn snapshot_sent(&mut self, to: MemberId, is_done: bool) {
         let status = if is_done { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
         self.node.report_snapshot(to.number(), status);
         self.set_election_timeout();
     }
 
-    /// Offers a prepared snapshot to members that need one. `None` withdraws it.
+    /// Makes a prepared Raft snapshot available to members that need one. `None` withdraws the previously offered
+    /// snapshot.
     pub fn offer(&mut self, facts: Option<&SnapshotFacts>) -> Result<(), InvalidMessage> {
         let snapshot = facts.map(wire::snapshot_from_wire).transpose()?;
         self.node.mut_store().offer(snapshot);
         Ok(())
     }
 
-    /// Whether a member needs a snapshot that is not prepared yet.
+    /// Whether a member needs a Raft snapshot that is not prepared yet.
     pub fn is_snapshot_wanted(&self) -> bool {
         self.node.store().is_snapshot_wanted()
     }
 
-    /// Makes the commit index durable up to `index`. A flush of the state relies on this.
+    /// Makes the commit index durable up to `index`. Needed before the state is flushed, so that the state on disk is
+    /// never ahead of the commit index on disk.
     pub fn settle_commit(&mut self, index: LogIndex) -> Result<(), LogError> {
         if self.log.hard().commit >= index {
             return Ok(());
@@ -336,7 +341,7 @@ impl Group {
         self.log.append(&Payload { hard: Some(hard), ..Payload::default() })
     }
 
-    /// Removes the entries up to `floor`, which the state contains.
+    /// Removes the Raft log entries up to `floor`. The state file must already contain their effects.
     pub fn compact(&mut self, floor: CompactionPoint) -> Result<(), LogError> {
         if floor.position.index <= self.log.floor().position.index {
             return Ok(());
@@ -426,7 +431,8 @@ impl Group {
         Ok(())
     }
 
-    /// Makes a removed leader step down. The crate would let it continue, and panic on the next acknowledgement.
+    /// Makes this member step down if it is the leader but no longer a voter. The `raft` crate would let it keep
+    /// leading, and panic on the next acknowledgement.
     fn step_down_if_removed(&mut self) {
         let raft = &mut self.node.raft;
         if raft.state == StateRole::Leader && !raft.promotable() {
@@ -470,14 +476,16 @@ impl Group {
         if self.log.has_room() { Ok(()) } else { Err(ProposeError::Busy) }
     }
 
-    /// Requires that `bytes` more fit within the uncommitted limit, or that nothing is uncommitted.
+    /// Fails with `Busy` if adding `bytes` would exceed the limit on uncommitted log entries. Any size is accepted
+    /// while no entries are uncommitted.
     fn require_uncommitted_room(&self, bytes: usize) -> Result<(), ProposeError> {
         let held = self.node.raft.uncommitted_size();
         let is_much = held > 0 && (held + bytes) as u64 > self.uncommitted_bytes_max;
         if is_much { Err(ProposeError::Busy) } else { Ok(()) }
     }
 
-    /// Sets the node's election timeout from our seeded generator. The crate's own random choice can't be replayed.
+    /// Sets the node's election timeout from our seeded generator. The `raft` crate's own random choice can't be
+    /// replayed.
     fn set_election_timeout(&mut self) {
         let raft = &mut self.node.raft;
         let ticks = self.jitter.election_ticks(raft.term, raft.state as u8, raft.leader_id);

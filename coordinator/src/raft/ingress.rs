@@ -26,12 +26,12 @@ pub enum Verdict {
         /// The invalid part.
         what: &'static str,
     },
-    /// The leader relies on entries that this member acknowledged and does not have.
+    /// This member has lost log entries that it acknowledged, and that the leader relies on.
     #[error("the leader expects entries up to {known} on this member, but the log ends at {last}")]
     Amnesia {
         /// The index that this member is known to have acknowledged.
         known: LogIndex,
-        /// The last index in its log.
+        /// The last index in this member's log.
         last: LogIndex,
     },
 }
@@ -93,12 +93,12 @@ fn check_append(message: &Message) -> Result<(), Verdict> {
     Ok(())
 }
 
-/// A heartbeat's commit index never exceeds what this member has acknowledged, so one past the log's end means lost
-/// entries.
+/// Checks whether a heartbeat shows that this member has lost log entries. A heartbeat's commit index never exceeds
+/// what this member has acknowledged, so a commit index beyond the end of the log proves a loss.
 ///
-/// If the sender is not the known leader yet, the commit index is lowered, so that the heartbeat only announces the
-/// leader. An idle leader sends no appends, so a restarted member would not learn of it otherwise. The next heartbeat
-/// then detects the loss.
+/// If the sender is not yet known as the leader, the commit index is lowered instead, so that the heartbeat only
+/// announces the leader. A restarted member has no other way to learn of an idle leader, which sends no appends. The
+/// next heartbeat then detects the loss.
 fn check_heartbeat(message: &mut Message, raft: &Raft<LogCache>) -> Result<(), Verdict> {
     let last = raft.raft_log.last_index();
     if message.commit <= last || message.term < raft.term {

@@ -14,10 +14,10 @@
 //! **Torn write or corruption.** A frame is written only after the previous one is durable. So an invalid last frame is
 //! an interrupted write that was never acknowledged, and it is dropped. An invalid frame was acknowledged if a later
 //! frame is valid, or if the register holds its sequence number or a higher one. The member has then lost acknowledged
-//! data, and [`LogError::Damaged`] prevents its id from being used again. The register is written when the log becomes
-//! idle, so corruption of a last frame written within one tick of a crash is treated as a torn write. (Alagappan et
-//! al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, explain why the two can't be told apart
-//! locally.)
+//! data, and [`LogError::Damaged`] prevents its member id from being used again. The register is written when the log
+//! becomes idle, so corruption of a last frame written within one tick of a crash is treated as a torn write.
+//! (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, explain why the two can't be
+//! told apart locally.)
 //!
 //! **After a failed write or sync**, the frame's state is unknown. The log must not be written again, and the member
 //! must stop.
@@ -46,7 +46,7 @@ pub use self::{CompactionPoint as Floor, DurableRaftState as Hard};
 /// The log's directory.
 const DIR: &str = "log";
 
-/// The owner of a log. Included in every checksum.
+/// The cluster and member that own a Raft log. Included in the checksum of every frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogIdentity {
     /// The cluster.
@@ -98,13 +98,13 @@ pub enum LogError {
 /// The evidence that the log is corrupt, rather than ending in a torn write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// A later frame is valid.
+    /// A valid frame follows the invalid one, so the invalid frame was not the last write.
     #[error("a later frame is intact")]
     LaterFrame,
-    /// The register records the missing frame or a later one.
+    /// The `log/register` file says that the missing frame, or a later one, was durably written.
     #[error("the register refers to a later frame")]
     Register,
-    /// A segment is missing, between two others or before the first.
+    /// A segment file of the Raft log is missing, either between two existing segments or before the first.
     #[error("a segment is missing")]
     MissingSegment,
     /// A frame has a valid checksum but can't be decoded.
@@ -113,7 +113,7 @@ pub enum Damage {
     /// The oldest segment does not begin with a frame.
     #[error("the first frame can't be read")]
     FirstFrame,
-    /// Neither slot of the register can be read.
+    /// The `log/register` file, which records the newest durable frame in two slots, has no readable slot.
     #[error("the register can't be read")]
     RegisterLost,
 }
@@ -138,7 +138,8 @@ pub struct Log {
     disk: Arc<dyn Disk>,
     identity: LogIdentity,
     segment_bytes: u64,
-    /// Segments from the oldest to the active one, each with the highest entry in it.
+    /// The log's segment files, from the oldest to the one being written, each with the highest entry index that it
+    /// contains.
     segments: VecDeque<Segment>,
     active: Box<dyn DiskUpdate>,
     active_len: u64,
@@ -150,7 +151,7 @@ pub struct Log {
     floor: CompactionPoint,
 }
 
-/// The properties of a segment that compaction needs.
+/// The number and highest entry index of a Raft log segment. Compaction uses them to decide which files to delete.
 #[derive(Clone, Copy, Debug)]
 struct Segment {
     number: u64,
@@ -158,7 +159,8 @@ struct Segment {
 }
 
 impl Log {
-    /// Creates a log that starts after `floor`, in a directory that has none.
+    /// Creates an empty Raft log that starts after the compaction point `floor`. The directory must not contain a log
+    /// yet.
     pub fn create(
         disk: &Arc<dyn Disk>,
         identity: LogIdentity,
@@ -212,8 +214,8 @@ impl Log {
         Ok(())
     }
 
-    /// Records the last frame in the register, so that corruption of the log's tail is detected. Called when the log is
-    /// idle.
+    /// Records the last frame's sequence number in the `log/register` file, so that later corruption of that frame is
+    /// not mistaken for a torn write. Called when the log is idle.
     pub fn attest(&mut self) -> Result<(), LogError> {
         self.register.raise(self.link.sequence)
     }
@@ -226,13 +228,13 @@ impl Log {
         self.spare.advance(&self.disk, next, self.segment_bytes)
     }
 
-    /// Discards the entries up to `floor`, and removes the segments that hold no later ones.
+    /// Discards the log entries up to `floor`, and deletes the segment files that contain no later entries.
     pub fn compact(&mut self, floor: CompactionPoint) -> Result<(), LogError> {
         self.append(&Payload { floor: Some(floor), ..Payload::default() })?;
         self.drop_segments()
     }
 
-    /// Discards all entries, because the state was replaced by a snapshot at `floor`.
+    /// Discards all entries, because the state was replaced by a Raft snapshot at `floor`.
     pub fn reset(&mut self, hard: DurableRaftState, floor: CompactionPoint) -> Result<(), LogError> {
         let payload = Payload { hard: Some(hard), floor: Some(floor), is_reset: true, entries: Vec::new() };
         self.append(&payload)?;

@@ -1,7 +1,7 @@
 //! The in-memory log cache, which implements the `raft` crate's `Storage`.
 //!
-//! Holds the entries after the compaction index, and the snapshot that is ready to send. The cache is not durable: an
-//! entry is added only after the log has written it.
+//! Holds the entries after the compaction index, and the Raft snapshot that is ready to send. The cache is not durable:
+//! an entry is added only after the log has written it.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,7 @@ use super::log::{CompactionPoint, DurableRaftState};
 use super::wire::hard_to_raft;
 use crate::id::Term;
 
-/// The contiguous entries after the compaction index.
+/// An in-memory copy of the Raft log entries after the compaction index, without gaps.
 #[derive(Debug, Default)]
 pub(super) struct LogCache {
     hard: HardState,
@@ -21,9 +21,9 @@ pub(super) struct LogCache {
     floor: CompactionPoint,
     entries: VecDeque<Entry>,
     bytes: usize,
-    /// The snapshot for members that are behind the compaction index.
+    /// The Raft snapshot for members that need log entries that have already been compacted.
     snapshot: Option<Snapshot>,
-    /// Whether a member needs a newer snapshot than the prepared one.
+    /// Whether another member needs a Raft snapshot, and `snapshot` is missing or too old for that member.
     is_snapshot_wanted: std::cell::Cell<bool>,
 }
 
@@ -33,12 +33,13 @@ impl LogCache {
         Self { hard: hard_to_raft(hard), floor, entries, bytes, ..Self::default() }
     }
 
-    /// Sets the configuration at the applied index. The crate reads it once, when the node is created.
+    /// Sets the cluster membership as of the applied index. The `raft` crate reads it once, when the node is created.
     pub(super) fn configure(&mut self, configuration: ConfState) {
         self.configuration = configuration;
     }
 
-    /// Adds entries that the log has written. They replace all entries from the first one's index onwards.
+    /// Caches entries that have been written to the log on disk. They replace all cached entries at or after the index
+    /// of the first new entry.
     pub(super) fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         let kept = usize::try_from(first.index.saturating_sub(self.first())).unwrap_or(usize::MAX);
@@ -58,7 +59,7 @@ impl LogCache {
         self.floor = floor;
     }
 
-    /// Drops all entries after a snapshot was installed.
+    /// Drops all cached log entries. Called after a Raft snapshot has been installed.
     pub(super) fn reset(&mut self, floor: CompactionPoint, configuration: ConfState) {
         self.entries.clear();
         self.bytes = 0;
@@ -77,13 +78,13 @@ impl LogCache {
         self.bytes
     }
 
-    /// Sets or clears the snapshot for members that need one.
+    /// Sets or clears the Raft snapshot that is offered to lagging members.
     pub(super) fn offer(&mut self, snapshot: Option<Snapshot>) {
         self.snapshot = snapshot;
         self.is_snapshot_wanted.set(false);
     }
 
-    /// Whether a member needs a snapshot that is not prepared yet.
+    /// Whether a member needs a Raft snapshot that is not prepared yet.
     pub(super) const fn is_snapshot_wanted(&self) -> bool {
         self.is_snapshot_wanted.get()
     }
@@ -141,7 +142,8 @@ impl Storage for LogCache {
         if to > self.entries.len() || from > to {
             return Err(Error::Store(StorageError::Unavailable));
         }
-        // The crate requests the whole range but uses only one batch, so copy only that.
+        // The `raft` crate requests the whole range of entries, but uses only the first `max_size` bytes. Copy only
+        // those entries.
         let most = max_size.into().unwrap_or(u64::MAX);
         let mut bytes = 0_u64;
         let fitting = self.entries.range(from..to).take_while(|entry| {
@@ -171,7 +173,7 @@ impl Storage for LogCache {
         let is_enough = |snapshot: &&Snapshot| {
             let metadata = snapshot.get_metadata();
             let state = metadata.get_conf_state();
-            // A member that is not in the snapshot's configuration would not install it.
+            // The recipient would not install a Raft snapshot whose configuration does not list it as a member.
             let mut known = state.voters.iter().chain(&state.learners).chain(&state.voters_outgoing);
             metadata.index >= request_index
                 && metadata.index >= self.floor.position.index.0

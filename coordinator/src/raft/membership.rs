@@ -1,9 +1,9 @@
 //! Raft membership changes.
 //!
 //! Defines the allowed changes and their encoding. Every change uses joint consensus (Ongaro §4.3), one at a time. A
-//! new member starts as a learner and is promoted when it has caught up. The joint configuration is left as soon as
-//! that can be committed. The `raft` crate fails to leave it after a leader change, so the leader's watchdog proposes
-//! it again.
+//! new member starts as a learner and is promoted when it has caught up. A second log entry ends joint consensus as
+//! soon as possible. The `raft` crate fails to propose that entry after a leader change, so the leader's watchdog
+//! proposes it.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ pub enum Change {
     },
     /// Removes a member.
     Remove(MemberId),
-    /// Leaves the joint configuration, which completes the change in progress.
+    /// Ends Raft's joint consensus, which completes the membership change in progress.
     Leave,
 }
 
@@ -115,13 +115,14 @@ impl Change {
 }
 
 impl Group {
-    /// Proposes a membership change. `context` is the request that the state machine applies with it.
+    /// Proposes a membership change. `context` is the request that the state machine applies together with the change.
     pub fn change(&mut self, change: &Change, context: Vec<u8>) -> Result<Position, ProposeError> {
         self.propose_change(change.to_raft(), context)
     }
 }
 
-/// The `raft` crate's encoding of a change in a log entry, field by field, so that our own decoder can read it.
+/// A membership change in a log entry. Mirrors the protobuf fields of the `raft` crate's `ConfChangeV2`, so that prost
+/// can decode it.
 #[derive(Clone, PartialEq, prost::Message)]
 struct EncodedChange {
     #[prost(int32, tag = "1")]
@@ -140,7 +141,7 @@ struct EncodedSingle {
     member: u64,
 }
 
-/// Decodes a change, or returns `None` if the bytes are invalid. An empty change leaves a joint configuration.
+/// Decodes a membership change, or returns `None` if the bytes are invalid. An empty change ends joint consensus.
 pub(super) fn decode(bytes: &[u8]) -> Option<ConfChangeV2> {
     let written = EncodedChange::decode(bytes).ok()?;
     let mut change = ConfChangeV2::default();

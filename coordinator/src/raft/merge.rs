@@ -2,8 +2,8 @@
 //!
 //! The `raft` crate creates one message per proposal and follower, so a batch of proposals would send, validate and
 //! acknowledge many messages where one is enough. Contiguous appends are merged up to a size limit, and the result has
-//! the last one's commit index. The receiver can't tell it from a message that the crate built from the same entries,
-//! and its single response frees the in-flight slots of all merged appends.
+//! the last one's commit index. To the receiver, the merged message looks like one that the crate built from the same
+//! entries. The receiver's single response frees the in-flight slots of all merged appends.
 
 use std::collections::BTreeMap;
 

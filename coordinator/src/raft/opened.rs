@@ -1,7 +1,7 @@
 //! A log as read from disk, before a Raft node resumes it.
 //!
-//! Gives access to its first and last index, its commit index, and each entry with the configuration that results from
-//! it. Tools that inspect a stopped member use these queries, which change nothing.
+//! Gives access to its first and last index, its commit index, and its entries, including the membership that results
+//! from each membership change. Tools that inspect a stopped member use these queries, which change nothing.
 
 use std::sync::Arc;
 
@@ -58,14 +58,14 @@ pub struct ReadLog {
 }
 
 impl ReadLog {
-    /// Reads a member's log in the same way as opening it.
+    /// Reads a member's whole Raft log, with the same checks and crash recovery as `OpenedLog::open`.
     pub fn read(disk: &Arc<dyn Disk>, identity: LogIdentity, segment_bytes: u64) -> Result<Self, LogError> {
         let OpenedLog { log, cache } = OpenedLog::open(disk, identity, segment_bytes)?;
         Ok(Self { hard: log.hard(), floor: log.floor(), cache })
     }
 
     /// Reads a corrupt log up to the first corruption, or returns `None` if its first frame is unreadable. The result
-    /// is a state that the member really had at some earlier time.
+    /// is the member's log as it really was at some earlier time.
     pub fn salvage(disk: &dyn Disk, identity: LogIdentity) -> Result<Option<Self>, LogError> {
         let salvaged = Log::salvage(disk, identity)?;
         Ok(salvaged.map(|Recovered { hard, floor, entries }| Self {
@@ -107,7 +107,8 @@ impl ReadLog {
         entries.map(|entry| (entry.get_entry_type() == EntryType::EntryNormal).then_some(entry.data.as_ref()))
     }
 
-    /// All entries after index `at`, committed or not, for inspection. `configuration` is the one at that index.
+    /// All entries after index `at`, committed or not, for inspection. `configuration` is the cluster membership at
+    /// `at`.
     pub fn entries_behind<'a>(
         &'a self,
         at: LogIndex,
@@ -123,7 +124,7 @@ impl ReadLog {
             let found = match (entry.get_entry_type(), apply_change_entry(&mut node, entry)) {
                 (_, Some(configuration)) => Found::Change { configuration, context: &entry.context },
                 (EntryType::EntryNormal, None) => Found::Command(&entry.data),
-                // An invalid change is a no-op, as it is on a running member.
+                // An invalid membership change is a no-op, as it is on a running member.
                 (_, None) => Found::Command(&[]),
             };
             (position(entry), found)

@@ -23,48 +23,49 @@ use super::log::{CompactionPoint, DurableRaftState, Log, LogError};
 use super::log_cache::LogCache;
 use super::wire::hard_from_raft;
 
-/// An iteration that has started. The node must not be touched until the iteration is advanced.
+/// An iteration of the Raft Ready loop that has started. The `RawNode` must not be used until `advance` has finished
+/// the iteration.
 pub(super) struct Started {
     ready: Ready,
 }
 
-/// The next stage of an iteration, before anything is written.
+/// The stage of a Raft Ready iteration that follows `Started`. Nothing has been written to disk yet.
 pub(super) enum Stage {
-    /// A snapshot must first replace the log and the state.
+    /// A received Raft snapshot must replace the log and the state before any entries are written.
     PendingSnapshot(PendingSnapshot),
-    /// There is no snapshot, only entries, if any.
+    /// There is no Raft snapshot to install, so any new log entries can be written directly.
     Writable(Writable),
 }
 
-/// An iteration with a snapshot that is not installed yet.
+/// A Raft Ready iteration with a received Raft snapshot that is not installed yet.
 pub(super) struct PendingSnapshot {
     ready: Ready,
 }
 
-/// An iteration whose entries and hard state are not written yet.
+/// A Raft Ready iteration whose entries and hard state are not written yet.
 pub(super) struct Writable {
     ready: Ready,
     is_installed: bool,
 }
 
-/// An iteration whose entries and hard state are durable.
+/// A Raft Ready iteration whose entries and hard state are durable.
 pub(super) struct Persisted {
     ready: Ready,
 }
 
-/// A finished iteration, with the messages still to send and the entries still to apply.
+/// A finished Raft Ready iteration, with the messages still to send and the entries still to apply.
 pub(super) struct Advanced {
     pub(super) messages: Vec<Message>,
     pub(super) committed: Vec<Entry>,
 }
 
 impl Started {
-    /// Starts an iteration, if the node has work.
+    /// Starts a Raft Ready iteration, if the node has work.
     pub(super) fn of(node: &mut RawNode<LogCache>) -> Option<Self> {
         node.has_ready().then(|| Self { ready: node.ready() })
     }
 
-    /// Takes the messages that need not wait for the disk, which are a leader's.
+    /// Takes the messages that may be sent before the log is written to disk. Only a leader has such messages.
     pub(super) fn immediate(&mut self) -> Vec<Message> {
         self.ready.take_messages()
     }
@@ -74,7 +75,7 @@ impl Started {
         self.ready.take_read_states()
     }
 
-    /// Moves to the next stage, depending on whether there is a snapshot.
+    /// Moves to the next stage, depending on whether there is a Raft snapshot to install.
     pub(super) fn stage(self) -> Stage {
         let Self { ready } = self;
         if ready.snapshot().is_empty() {
@@ -91,13 +92,14 @@ impl PendingSnapshot {
         self.ready.snapshot().get_metadata()
     }
 
-    /// Switches the log to the snapshot in one frame. The snapshot must already be durable as the generation in
-    /// `floor`.
+    /// Resets the log so that it starts after the received Raft snapshot, by writing one frame. The snapshot must
+    /// already be durable as the state file of `floor.generation`.
     pub(super) fn install(self, log: &mut Log, floor: CompactionPoint) -> Result<Writable, LogError> {
         let Self { ready } = self;
         if !mutant::is_active(Mutant::LogKeptAtInstall) {
             let hard = ready.hs().map_or(log.hard(), hard_from_raft);
-            // Entries that came with the snapshot are not written yet, so the commit index must not cover them.
+            // Log entries that arrived together with the Raft snapshot are not written yet, so the commit index on disk
+            // must not cover them.
             let commit = hard.commit.min(floor.position.index);
             log.reset(DurableRaftState { commit, ..hard }, floor)?;
         }
@@ -106,16 +108,18 @@ impl PendingSnapshot {
 }
 
 impl Writable {
-    /// Takes the messages that depend on the disk write before that write is done. Used only by a mutant (a bug
+    /// Prematurely takes the messages that must wait until the log is written to disk. Used only by a mutant (a bug
     /// injected by tests).
     #[cfg(feature = "mutants")]
     pub(super) fn take_unpersisted_messages(&mut self) -> Vec<Message> {
         self.ready.take_persisted_messages()
     }
 
-    /// Writes the entries and hard state in one frame, or in several if they are large; only the last frame then
-    /// advances the commit index. A commit index alone is not synced: it becomes durable with a later iteration, or
-    /// when something depends on it.
+    /// Writes the new entries and the hard state to the log in one frame. A large batch takes several frames, and only
+    /// the last frame advances the commit index.
+    ///
+    /// If only the commit index has changed, nothing is written. The index becomes durable in a later iteration, or
+    /// when an operation that depends on it calls `settle_commit`.
     pub(super) fn persist(self, log: &mut Log) -> Result<Persisted, LogError> {
         let is_written_by_install = self.is_installed && self.ready.entries().is_empty();
         if self.ready.must_sync() && !is_written_by_install {

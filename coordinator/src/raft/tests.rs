@@ -58,7 +58,7 @@ impl Handler for Recorder {
     }
 }
 
-/// Creates member 1 of `voters` voters, on its own disk.
+/// Creates the Raft node of member 1 in a cluster of `voters` voters, on a new simulated disk.
 fn group(voters: u64) -> (Group, Arc<dyn Disk>) {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
     let identity = LogIdentity { cluster: ClusterId([1; 16]), member: id(1) };
@@ -102,7 +102,7 @@ fn pre_vote_does_not_persist_a_new_term() {
     let mut recorder = Recorder::default();
     tick(&mut group, &mut recorder, 60);
     assert_eq!(group.standing().role, Role::Candidate);
-    // It only requests pre-votes, so no new term is on disk yet.
+    // The candidate has only requested pre-votes, so no new term is on disk yet.
     drop(group);
     let identity = LogIdentity { cluster: ClusterId([1; 16]), member: id(1) };
     assert_eq!(OpenedLog::open(&disk, identity, SEGMENT_BYTES).unwrap().hard().term, Term(1));
@@ -169,7 +169,8 @@ prop_compose! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
-    /// The recorder installs any snapshot that Raft accepts. Every other message must be rejected or tolerated.
+    /// The test's handler installs any Raft snapshot that the node accepts. The node must reject or handle every other
+    /// message without panicking.
     #[test]
     fn no_peer_message_causes_a_panic(
         voters in 1..4_u64,

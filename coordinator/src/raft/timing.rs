@@ -1,6 +1,6 @@
 //! Raft timeouts, in ticks.
 //!
-//! Election timeouts are randomised from a per-member seed. A new one is drawn whenever the member's term, role or
+//! Election timeouts are randomised from a per-member seed. A new timeout is drawn whenever the member's term, role or
 //! leader changes, so that two members whose elections collide do not collide again.
 
 /// Heartbeat and election timing. The caller defines the length of a tick.

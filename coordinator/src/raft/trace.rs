@@ -4,7 +4,7 @@
 
 use slog::{Drain, Level, Logger, Never, OwnedKVList, Record};
 
-/// Returns the logger to pass to the crate.
+/// Returns the logger to pass to the `raft` crate.
 pub(super) fn logger() -> Logger {
     Logger::root(ToTracing, slog::o!())
 }

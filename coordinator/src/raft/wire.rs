@@ -114,7 +114,8 @@ fn entry_from_wire(wire: v1::LogEntry, index: u64) -> Result<Entry, InvalidMessa
 }
 
 fn snapshot_to_wire(snapshot: &Snapshot) -> v1::SnapshotFacts {
-    // Metadata that Raft has no fields for is carried in the snapshot's data, in its wire encoding.
+    // The `raft` crate has no fields for some of our snapshot metadata, so the snapshot's `data` holds it as an encoded
+    // `SnapshotFacts`.
     let mut facts: v1::SnapshotFacts = prost::Message::decode(snapshot.get_data()).unwrap_or_default();
     let metadata = snapshot.get_metadata();
     facts.index = metadata.index;
@@ -123,7 +124,8 @@ fn snapshot_to_wire(snapshot: &Snapshot) -> v1::SnapshotFacts {
     facts
 }
 
-/// Converts snapshot metadata to a Raft snapshot, whose data holds the remaining metadata.
+/// Converts `facts` to the `raft` crate's `Snapshot`. Metadata for which that type has no fields is encoded in its
+/// `data`.
 pub(super) fn snapshot_from_wire(facts: &v1::SnapshotFacts) -> Result<Snapshot, InvalidMessage> {
     let configuration = facts.configuration.as_ref().ok_or(InvalidMessage { what: "configuration" })?;
     let mut snapshot = Snapshot::default();

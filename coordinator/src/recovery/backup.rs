@@ -1,12 +1,13 @@
-//! A backup of the cluster's state in one engine-independent file. Depots store it in case all members are lost.
+//! A backup of the cluster's state in one file that does not depend on the database engine. Depots store it in case all
+//! members are lost.
 //!
 //! The file starts with the header of `strongroom_core::kept_state`, followed by the rows in the portable format.
 //!
 //! The header has two digests: one of the rows, and one of the state machine's metadata rows (position, time and
 //! membership). Both are computed on writing and again on reading, so any change to a row is detected. The header is
 //! not signed: the digests prove integrity, and the checkpoints of the audit log in the backup prove its origin. The
-//! file is not encrypted either, because the state contains no record content, no names inside sources and no secrets,
-//! so, like the log, it is allowed to be stored in any jurisdiction.
+//! file is not encrypted either, because the state contains no record content, no names inside sources and no secrets.
+//! Like the Raft log, the file may therefore be stored in any jurisdiction.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
@@ -33,9 +34,9 @@ use crate::store::{Store, StoreError};
 pub struct Header {
     /// The cluster's id, in hexadecimal.
     pub cluster: String,
-    /// The epoch.
+    /// The cluster epoch, which increases each time a new cluster is forced.
     pub epoch: ClusterEpoch,
-    /// The member that started the epoch.
+    /// The member that bootstrapped the cluster in this cluster epoch.
     pub founder: MemberId,
     /// The member that wrote the backup.
     pub member: MemberId,
@@ -45,12 +46,12 @@ pub struct Header {
     pub digest: String,
     /// The digest of the state machine's metadata (position, time and configuration), in hexadecimal.
     pub notes: String,
-    /// When the backup was written, by that member's wall clock. Informational only.
+    /// When the backup was written, by the wall clock of the member that wrote it. Informational only.
     pub taken: WallTime,
 }
 
 impl Header {
-    /// Returns the starting point of a new epoch based on this backup.
+    /// Describes the state from which a cluster starts if it is recovered from this backup.
     pub fn heritage(&self) -> Result<RecoveredState, BackupError> {
         let damaged = || BackupError::Damaged { what: "its header" };
         let (mut cluster, mut digest) = ([0; 16], [0; 32]);
@@ -155,7 +156,8 @@ pub fn write(
     Ok(rows.finish()?)
 }
 
-/// Reads a whole backup. Returns its header and the few rows that a recovery needs.
+/// Reads a whole state backup. Returns its header, and only the few state rows that are consulted when a new cluster is
+/// forced.
 pub fn look(from: impl Read) -> Result<(Header, Rows), BackupError> {
     let mut reader = Reader::open(from)?;
     let base = MemoryBase::default();
@@ -215,8 +217,8 @@ impl<R: Read> Reader<R> {
         &self.header
     }
 
-    /// The rows, page by page. They are verified against the header only once the last page is returned without an
-    /// error.
+    /// Returns the backup's state rows, page by page. Their digests are checked against the header on the last page, so
+    /// no row can be trusted until that page is returned without an error.
     pub fn pages(&mut self) -> impl Iterator<Item = Result<RawRows, BackupError>> {
         std::iter::from_fn(move || if self.rows.is_over() { None } else { Some(self.page()) })
     }

@@ -1,8 +1,9 @@
-//! Chooses the log with which a new epoch starts, and reports what may be lost.
+//! Chooses the surviving member whose Raft log a recovered cluster starts from, and reports what may be lost.
 //!
-//! The choice depends only on the surveys. Among intact survivors it is the log that Raft would elect: the highest last
-//! term, then the longest (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.6.1). An unreliable (corrupt or
-//! quarantined) survivor is chosen only if there is no intact one, and then it is the one with the most advanced state.
+//! The choice depends only on the surveys, which summarise the survivors' directories. Among intact survivors, the plan
+//! chooses the log that Raft would elect: the highest last term, then the longest (Ongaro, "Consensus: Bridging Theory
+//! and Practice", 2014, §3.6.1). An unreliable (corrupt or quarantined) survivor is chosen only if there is no intact
+//! one. In that case, the survivor with the most advanced state wins.
 //!
 //! **The guard.** The plan is refused while the survivors could elect a leader on their own (see `plan/guard.rs`),
 //! because starting them loses nothing. If starting them does not help, the operator can explicitly abandon them. That
@@ -149,7 +150,7 @@ impl Plan {
     }
 }
 
-/// Returns the surveys of the newest epoch, by member.
+/// Returns the summaries of the survivors' directories by member, leaving out those from older cluster epochs.
 fn by_member(surveys: &[Survey]) -> Result<BTreeMap<MemberId, &Survey>, PlanRefused> {
     let newest = surveys.iter().max_by_key(|survey| survey.epoch).ok_or(PlanRefused::NoSurvivor)?;
     let mut by_member = BTreeMap::new();
@@ -171,16 +172,17 @@ fn by_member(surveys: &[Survey]) -> Result<BTreeMap<MemberId, &Survey>, PlanRefu
     Ok(by_member)
 }
 
-/// Ranks a survivor: intact first, then by Raft's log comparison. An intact survivor's state is at the end of its log;
-/// for any other, only what its state contains can be kept.
+/// Ranks a surviving member for recovery: intact members first, then by term and index, as Raft compares logs. The
+/// position of the member's state is used, because only entries applied to the state can be kept. For an intact member,
+/// that position is the end of its log.
 fn rank(survey: &Survey) -> (bool, u64, LogIndex, std::cmp::Reverse<MemberId>) {
     let stands = survey.stands;
     (survey.is_sound(), stands.term.0, stands.index, std::cmp::Reverse(survey.member))
 }
 
-/// Returns the configurations that may be in force: those at the highest known commit index, and all later ones. An
-/// unreliable survivor may know a higher index or report a false one, so the highest index is computed both with and
-/// without such survivors.
+/// Returns the cluster memberships that may be in effect: the membership at the highest commit index that a survivor
+/// knows, and all later ones. A corrupt or quarantined survivor's commit index may be the true highest or may be false.
+/// So the highest index is computed both with and without such survivors.
 fn in_force(members: &BTreeMap<MemberId, &Survey>) -> Vec<FoundConfiguration> {
     let newest = |is_asked: fn(&Survey) -> bool| {
         members.values().filter(|survey| is_asked(survey)).map(|survey| survey.agreed.index).max()
@@ -201,15 +203,15 @@ fn in_force(members: &BTreeMap<MemberId, &Survey>) -> Vec<FoundConfiguration> {
     found
 }
 
-/// Returns a survivor's entries that the new epoch lacks: those missing from the chosen log or, for the chosen survivor
-/// itself, those that its state could not apply.
+/// Returns the log entries of `survey` that are lost if the cluster is recovered from `chosen`. These are the entries
+/// that the chosen log lacks. For `chosen` itself, they are the entries that could not be applied to its state.
 fn dropped(survey: &Survey, chosen: &Survey) -> Option<Dropped> {
     let (kept, last) = (kept(survey, chosen), survey.last().index);
     let unsettled = survey.unsettled.clone();
     (last > kept).then(|| Dropped { member: survey.member, first: kept.next(), last, unsettled })
 }
 
-/// The last entry of a survivor that is part of the new epoch.
+/// Returns the index of the last log entry of `survey` that is kept if the cluster is recovered from `chosen`.
 fn kept(survey: &Survey, chosen: &Survey) -> LogIndex {
     if survey.member == chosen.member { chosen.stands.index } else { survey.common(chosen).min(chosen.stands.index) }
 }

@@ -1,7 +1,7 @@
 //! A summary of a survivor's directory, used to compare survivors and shown to operators and scripts.
 //!
-//! A survey is only a report. Whatever depends on it is checked against the directory again when the new epoch is
-//! created.
+//! A survey is only a report. The facts that a recovery relies on are checked against the directory again when the new
+//! cluster is created.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -89,7 +89,8 @@ impl Survey {
             if ours.term == theirs.term {
                 return at;
             }
-            // The logs may still match just before the later of the two terms begins.
+            // The logs have different terms at this index. Continue the search just before the first entry of the
+            // higher term, where they may still match.
             let later = if ours.term > theirs.term { ours } else { theirs };
             at = LogIndex(later.index.0.saturating_sub(1));
         }
@@ -109,7 +110,7 @@ impl FoundConfiguration {
         !self.members.voters.is_empty() && halves.iter().filter(|half| !half.is_empty()).all(has_majority)
     }
 
-    /// The voters of both halves of the configuration.
+    /// Returns all voters, including the outgoing voters of a joint configuration.
     pub fn voters(&self) -> impl Iterator<Item = MemberId> {
         self.members.voters.union(&self.members.voters_outgoing).copied()
     }

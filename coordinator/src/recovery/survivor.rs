@@ -4,10 +4,10 @@
 //! number is not incremented and no message is sent. The member must not run meanwhile, so its lock is held throughout,
 //! unless the medium is read-only.
 //!
-//! A trial start runs in a second overlay. If it fails, the cause is recorded as the survivor's damage, and the
-//! survivor is never treated as intact, whatever its files contain. A corrupt log is read up to the corruption, so that
-//! it can be compared and, if nothing better exists, used. An access error fails the inspection and never counts as
-//! damage.
+//! The inspection also tries to start the member, on a second overlay disk. If it fails, the cause is recorded as the
+//! survivor's damage, and the survivor is never treated as intact, whatever its files contain. A corrupt log is read up
+//! to the corruption, so that it can be compared and, if nothing better exists, used. An access error fails the
+//! inspection and never counts as damage.
 
 mod replay;
 
@@ -95,7 +95,7 @@ pub struct Survivor {
     log: Option<LogSurvey>,
     machine: Machine,
     taken: Replay,
-    /// Keeps the directory unchanged for later reads.
+    /// Locks the member's directory, so that it can't change while its state is still being read.
     _lock: FolderLock,
 }
 
@@ -146,7 +146,7 @@ impl Survivor {
         })
     }
 
-    /// Returns the starting point of a new epoch based on this directory.
+    /// Describes the state from which a cluster starts if it is recovered from this member's directory.
     pub fn heritage(&self) -> Result<RecoveredState, Unreadable> {
         Ok(RecoveredState {
             cluster: self.identity.cluster,
@@ -173,7 +173,8 @@ impl Survivor {
 
     /// All rows of the state in key order, for export.
     pub fn pages(&mut self) -> impl Iterator<Item = Result<RawRows, Unreadable>> {
-        // Freezing adds the state machine's metadata to the rows.
+        // `freeze` writes the state machine's metadata (position, time and membership) into the state rows, so that it
+        // is exported too.
         drop(self.machine.freeze());
         self.machine.rows().pages(ROWS_AT_ONCE)
     }
@@ -210,7 +211,7 @@ fn read_log(
     match ReadLog::salvage(disk.as_ref(), of) {
         Ok(salvaged) => Ok((salvaged, Some(damage))),
         Err(error) if is_environment_error(&error) => Err(InspectionError::Hindered(error.into())),
-        // There are no segments.
+        // The Raft log has no segment files to salvage.
         Err(_) => Ok((None, Some(damage))),
     }
 }
@@ -226,7 +227,8 @@ impl Entropy for ZeroEntropy {
     }
 }
 
-/// Opens the state that the log refers to, or else the newest readable one. Also returns the first error, if any.
+/// Opens the state file of generation `named`, to which the Raft log refers, or else the newest readable state file.
+/// Also returns the first error encountered, if any.
 fn open_state(disk: &Arc<dyn Disk>, named: Option<u64>) -> Result<(Machine, Option<MemberError>), InspectionError> {
     let mut others = store::generations(disk.as_ref())?;
     others.retain(|generation| Some(*generation) != named);

@@ -65,7 +65,7 @@ fn cluster_of_three_recovers_all_data_of_its_only_survivor() {
         group.write(&format!("place-{number}"));
     }
     group.flush(0);
-    // The remaining writes are only in the log.
+    // The following writes are not flushed to the state file, so they exist only in the Raft log.
     for number in 20..30 {
         group.write(&format!("place-{number}"));
     }
@@ -150,7 +150,8 @@ fn directory_with_a_corrupt_log_can_be_inspected() {
     group.flush(0);
     group.write("two");
     let disks = group.stop();
-    // Overwrite the start of every log file except the register.
+    // Overwrite the start of every log segment. Leave the `register` file, which records the newest durable frame,
+    // intact.
     for entry in disks[0].list("log").unwrap().into_iter().filter(|entry| entry.name != "register") {
         let file = disks[0].open_update(&format!("log/{}", entry.name)).unwrap();
         file.write_at(0, &[0x5a; 4_096]).unwrap();
@@ -313,14 +314,15 @@ fn cluster_without_disks_recovers_from_its_backup() {
 fn running_cluster_can_be_backed_up() {
     let mut group = Group::of(3);
     group.write("one");
-    // Followers can make a copy as well as the leader.
+    // Any member can copy its state for a backup, not only the leader.
     for member in 0..3 {
         group.flush(member);
         let copy = group.copy(member);
         let mut bytes = Vec::new();
         let identity = *group.member(member).identity();
         let header = backup::write_copy(&mut bytes, copy.disk(), copy.path(), &identity, WallTime(9)).unwrap();
-        // There may be another copy, prepared as a Raft snapshot.
+        // Count relative to the existing files: the directory may hold another copy of the state, prepared as a Raft
+        // snapshot.
         let copied = copies(group.disk(member));
         drop(copy);
         assert_eq!(copies(group.disk(member)) + 1, copied, "dropping a copy removes it");
@@ -366,7 +368,7 @@ fn uncommitted_entries_are_kept_and_reported_by_kind() {
     assert!(survey.agreed.index <= agreed && survey.stands.index.0 == agreed.0 + 2, "{survey:?}");
     let heritage = survivor.heritage().unwrap();
     assert_eq!((heritage.committed, heritage.last), (survey.agreed, survey.stands), "both positions match");
-    // The change results in a configuration that may be in force.
+    // The membership change might have been committed, so the survey lists the resulting configuration too.
     let (before, after) = (&survey.configurations[0], survey.configurations.last().unwrap());
     assert!(!before.members.is_joint() && after.members.is_joint() && after.members.learners.len() == 1);
     assert_eq!(after.at, survey.stands.index);

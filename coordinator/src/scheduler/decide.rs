@@ -17,18 +17,19 @@ use crate::state::planning::PlannedSource;
 use crate::state::schedule::runs::commands::{FinishRun, StartRun};
 use crate::state::schedule::runs::{RunCause, RunOutcome, RunPlan};
 
-/// Maximum number of commands per pass. The rest follow in the next pass.
+/// The maximum number of commands that one scheduling pass proposes. The rest follow in the next pass.
 const COMMANDS_MAX: usize = 64;
 
-/// How long a source is deferred while its agent is unavailable. The next pass runs before that time is up.
+/// How long a source's next run is postponed while its agent is unavailable. The next scheduling pass comes before this
+/// time is up, and can postpone the run again.
 const DEFER_MS: u64 = 1_000;
 
-/// The inputs of a plan, used to explain why a source is not running.
+/// The inputs of the scheduler's latest plan, kept to explain why a source is not being backed up.
 #[derive(Clone, Debug, Default)]
 pub struct Forecast {
     /// The time of the plan. `None` before the first plan.
     pub now: Option<Now>,
-    /// The sources as they were planned.
+    /// The state of each source, as the planner saw it.
     pub views: BTreeMap<SourceId, SourceView>,
 }
 
@@ -50,7 +51,7 @@ pub struct SchedulingResult {
     pub commands: Vec<(SourceId, Command)>,
     /// The orders for connected agents.
     pub orders: Vec<(AgentId, Order)>,
-    /// The status to report.
+    /// The plan and the sources that can't run, for status reports.
     pub outlook: Outlook,
 }
 
@@ -77,9 +78,9 @@ pub struct RunOrder {
 /// The leader's current plan, and the sources that it can't run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outlook {
-    /// Cluster time of the pass. Zero while this member is not the leader, or has not read all sources yet.
+    /// Cluster time of the scheduling pass. Zero while this member is not the leader, or has not read all sources yet.
     pub as_of: ClusterTimeMs,
-    /// The plan.
+    /// The planner's result, including the runs to start and the sources that are queued.
     pub plan: Plan,
     /// Sources whose agent is disconnected or unresponsive.
     pub unattended: BTreeSet<SourceId>,
@@ -104,12 +105,13 @@ impl Scheduler {
         self.replacements.needed = sources;
     }
 
-    /// Sets the sources whose journals need a snapshot, each with the agent that reports it.
+    /// Sets the sources whose journal needs a new base snapshot. Each source is paired with the agent that requested
+    /// the snapshot.
     pub fn set_journal_requests(&mut self, requests: BTreeSet<(AgentId, SourceId)>) {
         self.journals.wanted = requests;
     }
 
-    /// Runs one scheduling pass. The result is empty until every source has been read.
+    /// Runs one scheduling pass. The result is empty until every source has been loaded into the source cache.
     pub fn decide(&mut self, now: Now, attendance: &ConnectedAgents, caps: &Caps) -> SchedulingResult {
         self.presence.note(now.accrued, attendance);
         if !self.roll.is_whole() {
@@ -126,7 +128,8 @@ impl Scheduler {
             self.replacements.note_start(*source, now);
             self.journals.note_start(*source, now);
         }
-        // A stale source may have changed, so no orders are sent until it has been reread.
+        // Send no orders to agents while any cached source is marked as stale, because the orders could be based on
+        // outdated data.
         let orders = if self.roll.is_fresh() { self.orders(attendance) } else { Vec::new() };
         SchedulingResult {
             commands,
@@ -141,7 +144,8 @@ impl Scheduler {
         Forecast { now: self.roll.is_whole().then_some(now), views }
     }
 
-    /// Defers and returns the sources whose agent is unavailable. For the others, sets any pending run request.
+    /// Postpones the runs of sources whose agent is unavailable, and returns those sources. For each idle source with a
+    /// responsive agent, sets `view.request` if an operator has requested a run or an unscheduled run is due.
     fn defer_unattended(&mut self, now: Now, attendance: &ConnectedAgents) -> BTreeSet<SourceId> {
         let mut unattended = BTreeSet::new();
         for planned in self.roll.sources_mut() {
@@ -169,7 +173,8 @@ impl Scheduler {
         Caps { host_groups, ..caps.clone() }
     }
 
-    /// Cancels the runs of lost agents, including those of sources that can't be planned.
+    /// Returns commands that cancel the runs of agents that have been silent for `AGENT_LOST_MS`. This includes the
+    /// runs of sources whose backup policy can't be scheduled.
     fn lost(&self, now: Now) -> Vec<(SourceId, Command)> {
         let lost = self.roll.under_way().filter(|(_, agent, _)| self.presence.is_lost(agent, now.accrued));
         let finish = |run| FinishRun { run, outcome: RunOutcome::Abandoned };
@@ -189,8 +194,9 @@ impl Scheduler {
         let (run, cause) = match (planned.reason, source.asked) {
             (StartReason::First | StartReason::Slot | StartReason::CatchUp, _) => (next, RunCause::Schedule),
             (StartReason::Manual, Some((run, asked))) => (run, asked.cause),
-            // The scheduler itself requested this run, after damage or a journal gap. It is recorded as manual, because
-            // a retry would wait for the other sources of its recovery set.
+            // The scheduler itself requested this run, because of a damaged snapshot or a journal gap. Record it as
+            // manual: a run recorded as a retry would wait for the other sources of its recovery set (sources that are
+            // backed up together).
             (StartReason::Manual, None) if source.view.set().is_some() => (next, RunCause::Manual),
             (StartReason::Retry | StartReason::Manual, _) => (next, RunCause::Retry),
         };

@@ -8,7 +8,7 @@ use strongroom_core::time::ClusterTimeMs;
 
 /// Minimum interval between two unscheduled runs of a source.
 const PAUSE_MS: u64 = 60_000;
-/// Each failed run doubles the interval, up to this many times.
+/// Each failed run doubles the minimum interval between a source's unscheduled runs, up to this many times.
 const DOUBLINGS_MAX: u32 = 4;
 
 #[derive(Debug, Default)]

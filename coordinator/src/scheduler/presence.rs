@@ -14,8 +14,8 @@ pub const ALIVE_EVERY_MS: u32 = 5_000;
 /// An agent that is silent for this long has missed several heartbeats, and gets no new runs.
 pub const AGENT_AWAY_MS: u64 = 20_000;
 
-/// An agent that is silent for this long loses its runs. Long enough for a reboot and a leader change, and short
-/// compared with all but the tightest schedules.
+/// An agent that is silent for this long has its runs cancelled. The timeout is long enough for a reboot and a leader
+/// change, and short compared with all but the tightest schedules.
 pub const AGENT_LOST_MS: u64 = 180_000;
 
 const _: () = assert!(ALIVE_EVERY_MS as u64 * 3 < AGENT_AWAY_MS && AGENT_AWAY_MS < AGENT_LOST_MS);
@@ -23,11 +23,12 @@ const _: () = assert!(ALIVE_EVERY_MS as u64 * 3 < AGENT_AWAY_MS && AGENT_AWAY_MS
 /// An agent that has a stream open to this member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConnectedAgent {
-    /// Milliseconds since its last message.
+    /// Milliseconds since the agent's last message.
     pub heard_ago_ms: u64,
-    /// The runs that it has: those that it reported, and those sent to it over this stream.
+    /// The agent's active runs: those that the agent reported, and those that it was ordered to start over its current
+    /// stream.
     pub holds: BTreeSet<RunId>,
-    /// The runs that were cancelled over this stream.
+    /// The runs that the agent was ordered to cancel over its current stream.
     pub called_off: BTreeSet<RunId>,
 }
 
@@ -59,7 +60,7 @@ impl Presence {
         self.heard.get(agent).is_some_and(|heard| now.since(*heard) < AGENT_AWAY_MS)
     }
 
-    /// Whether an agent has been silent for so long that its runs are lost.
+    /// Whether an agent has been silent for so long that its runs must be cancelled.
     pub(super) fn is_lost(&self, agent: &AgentId, now: ClusterTimeMs) -> bool {
         let heard = self.heard.get(agent).copied().unwrap_or(self.began).max(self.began);
         now.since(heard) >= AGENT_LOST_MS

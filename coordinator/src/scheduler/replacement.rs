@@ -1,6 +1,6 @@
 //! Decides when a source gets an unscheduled run, because every copy of its newest snapshot is damaged.
 //!
-//! The agent makes that run a full backup when it learns that its base is lost.
+//! The agent makes that run a full backup when it learns that the snapshot on which an increment would build is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
 //! The leader's cache of the sources.
 //!
-//! The cache lasts for one leader term. Each pass reads one bounded page of sources, and changed sources are reread
-//! without waiting for their page. Nothing is planned until all pages have been read once, because active runs of
-//! unread sources would not count against the caps.
+//! The cache lasts for one leader term. Each scheduling pass reads one bounded page of sources, and changed sources are
+//! reread without waiting for their page. Nothing is planned until all pages have been read once, because active runs
+//! of unread sources would not count against the concurrency caps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -11,10 +11,11 @@ use strongroom_core::id::{AgentId, RunId, SourceId};
 
 use crate::state::planning::{PlannedSource, SourceViews, WithoutTerms};
 
-/// Sources per page. At about thirty rows each, a page occupies the member's thread for a few milliseconds.
+/// The number of sources that the scheduler reads at a time. Each source takes about thirty state rows, so one page
+/// blocks the member's thread for a few milliseconds.
 pub(crate) const PAGE_SOURCES: usize = 256;
 
-/// All sources that have been read.
+/// The scheduler's cache of the sources, which it reads from the state one page at a time.
 #[derive(Debug, Default)]
 pub struct SourceCache {
     sources: BTreeMap<SourceId, PlannedSource>,
@@ -57,19 +58,20 @@ impl SourceCache {
         self.sources.get(source)
     }
 
-    /// Whether no source is waiting to be reread.
+    /// Whether no cached source is marked as changed and still has to be reread from the state.
     pub fn is_fresh(&self) -> bool {
         self.stale.is_empty()
     }
 
-    /// Skips a source that can't be planned: no run is started, and an active run continues unless its agent is lost.
+    /// Excludes a source from planning because its backup policy can't be scheduled on this host. No new run is
+    /// started. An active run continues, unless its agent times out.
     pub fn leave_alone(&mut self, it: &WithoutTerms) {
         self.sources.remove(&it.source);
         self.stale.remove(&it.source);
         self.skipped.insert(it.source, SkippedSource { agent: it.agent, running: it.running });
     }
 
-    /// Whether a run belongs to a skipped source.
+    /// Whether `run` is the active run of a source whose backup policy can't be scheduled on this host.
     pub(super) fn is_skipped(&self, run: &RunId) -> bool {
         self.skipped.values().any(|it| it.running == Some(*run))
     }
@@ -81,7 +83,7 @@ impl SourceCache {
         planned.chain(skipped)
     }
 
-    /// The skipped sources.
+    /// Returns the sources whose backup policy can't be scheduled on this host.
     pub(super) fn unplannable(&self) -> BTreeSet<SourceId> {
         self.skipped.keys().copied().collect()
     }
@@ -91,7 +93,8 @@ impl SourceCache {
         self.stale.insert(source);
     }
 
-    /// Takes up to a page of sources to reread.
+    /// Removes and returns up to `PAGE_SOURCES` of the source ids that are marked as changed. The caller rereads those
+    /// sources.
     pub fn take_stale(&mut self) -> Vec<SourceId> {
         let taken: Vec<SourceId> = self.stale.iter().take(PAGE_SOURCES).copied().collect();
         for source in &taken {
@@ -100,7 +103,8 @@ impl SourceCache {
         taken
     }
 
-    /// Replaces the sources in `read` with `found`. Any that were not found have been removed or can't be planned yet.
+    /// Updates the cache after the sources in `read` were reread. A source that is missing from `found` is dropped,
+    /// because it has been removed or can't be planned yet.
     pub fn replace(&mut self, read: &[SourceId], found: Vec<PlannedSource>) {
         for source in read {
             self.sources.remove(source);
@@ -109,8 +113,8 @@ impl SourceCache {
         self.sources.extend(found.into_iter().map(|planned| (planned.view.source, planned)));
     }
 
-    /// Stores a page. A cached source that is in the page's key range but not in the page has been removed or can't be
-    /// planned.
+    /// Replaces the cached sources in the page's id range with the page's contents. A cached source that is missing
+    /// from the page is dropped, because it has been removed or can't be planned.
     pub fn take_page(&mut self, page: SourceViews) {
         let from = self.after.map_or(Bound::Unbounded, Bound::Excluded);
         let to = page.more_after.map_or(Bound::Unbounded, Bound::Included);

@@ -1,8 +1,8 @@
 //! Cluster time between log entries.
 //!
 //! Provides the current time for planning. Cluster time advances with log entries. Between them it is extrapolated with
-//! this machine's monotonic clock, by at most `ACCRUED_STEP_MS_MAX` (the limit for one entry), and never goes backwards
-//! within a leader term.
+//! this machine's monotonic clock, by at most `ACCRUED_STEP_MS_MAX` (the most that one log entry can add to cluster
+//! time), and never goes backwards within a leader term.
 
 use std::time::Duration;
 
@@ -11,11 +11,12 @@ use strongroom_platform::clock::MonotonicTime;
 
 use crate::state::base::actor::ACCRUED_STEP_MS_MAX;
 
-/// Idle time after which an entry is written only to advance cluster time. It is half of the most that one entry can
-/// add to cluster time, so that no time is lost on a busy machine.
+/// How long the Raft log may be idle before the leader writes an entry only to advance cluster time. One entry can add
+/// at most `ACCRUED_STEP_MS_MAX`. Waiting half of that ensures that no time is lost if a busy machine writes the entry
+/// late.
 pub const QUIET: Duration = Duration::from_millis(ACCRUED_STEP_MS_MAX / 2);
 
-/// The extrapolated cluster time.
+/// A clock that extrapolates cluster time from the newest Raft log entry, using the local monotonic clock.
 #[derive(Clone, Copy, Debug)]
 pub struct GroupTime {
     stamp: ClusterTimeMs,
@@ -29,7 +30,7 @@ impl GroupTime {
         Self { stamp, since: now, newest: stamp }
     }
 
-    /// Returns the current cluster time, given the stamp of the newest entry.
+    /// Returns the current cluster time, given the cluster time `stamp` of the newest Raft log entry.
     pub fn read(&mut self, stamp: ClusterTimeMs, now: MonotonicTime) -> ClusterTimeMs {
         if stamp != self.stamp {
             (self.stamp, self.since) = (stamp, now);

@@ -1,5 +1,5 @@
-//! Lets members reconnect after a long absence without accepting a member's superseded keys, and enables the feature
-//! level that absent hosts need.
+//! Lets a member reconnect after a long absence, but not with a certificate that it has since replaced. Also enables
+//! the feature level that lets hosts renew their certificates after a long absence.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,12 +22,15 @@ use crate::state::identity::absence::{member_certificates, needs_feature_level};
 use crate::state::placement::would_delete_copies;
 use crate::state::{Stamp, Unreadable, query};
 
-/// The longest interval between checks whether the feature level is needed. It starts at one second and doubles.
+/// The longest interval between checks whether the feature level for long absences must be enabled. The interval starts
+/// at one second and doubles.
 const LEVEL_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(30);
-/// Covers the backdating of certificates, and differences between the members' clocks.
+/// The tolerance when deciding whether a certificate was issued after this member's newest log entry. It covers the
+/// backdating of certificates, and differences between the members' clocks.
 const CLOCK_MARGIN_US: i64 = 60 * 60 * 1_000_000;
 
-/// The certificates with which members may connect after the grace period.
+/// The certificates with which other members may still connect after the grace period for expired certificates has
+/// ended.
 pub(super) struct MemberCertificates {
     /// The accepted serial numbers, by SPIFFE id.
     serials: BTreeMap<String, Vec<CertificateSerial>>,
@@ -47,7 +50,8 @@ impl MemberCertificates {
         Ok(Self { serials, known_until: machine.stamp().wall })
     }
 
-    /// Whether a certificate is its member's most recent one, or was issued after this member's newest log entry.
+    /// Whether the peer's certificate is the newest that this member knows for that peer. A certificate issued after
+    /// this member's newest log entry is accepted too, because this member can't know about it yet.
     pub(super) fn accepts(&self, peer: &PeerIdentity) -> bool {
         let listed = self.serials.get(&peer.id.to_string()).zip(serial_of(&peer.serial));
         listed.is_some_and(|(serials, serial)| serials.contains(&serial))
@@ -55,7 +59,7 @@ impl MemberCertificates {
     }
 }
 
-/// Keeps the connections' list of member certificates current, until the member stops.
+/// Periodically copies the accepted member certificates from the state to `open`, until this member stops.
 pub(super) async fn follow_member_certificates(engine: Engine, open: Arc<OpenConnections>) {
     loop {
         let wall = open.clock().wall();
@@ -69,7 +73,8 @@ pub(super) async fn follow_member_certificates(engine: Engine, open: Arc<OpenCon
 }
 
 /// While this member is the leader, enables the feature level for long absences once it is needed and all members
-/// support it. Also enables the level for damaged copies, because a member may be down when that level is needed.
+/// support it. Also enables the level for damaged copies in advance: enabling a level needs every member, and one may
+/// be down when damage is found.
 pub(super) async fn enable_feature_level(engine: Engine, links: Arc<Links>) {
     let mut interval = Duration::from_secs(1);
     loop {

@@ -61,7 +61,7 @@ use crate::state::{Answer, Command, Rows, Unreadable, query, residency};
 const HELLO_TIME_MAX: Duration = Duration::from_secs(10);
 /// Maximum sources per page. Their backup policies make a page large.
 const PAGE_SOURCES_MAX: usize = 64;
-/// Maximum sources that one call scans to find those of the calling agent.
+/// The maximum number of sources that one request scans in search of the calling agent's sources.
 const SEARCHED_MAX: usize = 256;
 
 /// The gRPC service for agents.
@@ -69,10 +69,10 @@ pub struct AgentService {
     engine: Engine,
     links: Arc<AgentLinks>,
     clock: Arc<dyn Clock>,
-    /// The failure detectors; a room has none.
+    /// Tracks which hosts are up. `None` in a room (a local installation).
     liveness: Option<Arc<HostLiveness>>,
     sets: Option<sets::SetBarriers>,
-    /// The connections to the other members; a room has none.
+    /// The connections to the other members. `None` in a room, which has only one member.
     members: Option<Arc<Links>>,
 }
 
@@ -88,7 +88,8 @@ impl AgentService {
         Self { liveness: Some(liveness), ..self }
     }
 
-    /// Makes the service synchronise the members of recovery sets, which it reads from the scheduler's forecast.
+    /// Makes the service synchronise the runs of each recovery set (sources that are backed up together). The
+    /// scheduler's `forecast` says which sources are in each set.
     #[must_use]
     pub fn with_sets(self, forecast: tokio::sync::watch::Receiver<Arc<crate::scheduler::Forecast>>) -> Self {
         Self { sets: Some(sets::SetBarriers::new(forecast, Arc::clone(&self.clock))), ..self }
@@ -106,8 +107,9 @@ impl AgentService {
         if standing.role != crate::raft::Role::Leader {
             return Err(super::failure::not_leader(&self.engine, standing.leader).await);
         }
-        // Only the first step checks that the caller owns the source. Later steps are accepted only for a run that has
-        // joined, and a linearisable read would add delay between the snapshots of the set.
+        // Only the `Ready` step checks that the caller owns the source. Later steps are accepted only for a run that
+        // has passed `Ready`. Checking again would need a linearisable read, which would spread the recovery set's
+        // snapshots over a longer time.
         if asked.step() == SetStep::Ready {
             self.own_source(peer, source).await?;
         }
@@ -283,7 +285,8 @@ async fn hello(incoming: &mut Streaming<FromAgent>) -> Result<Hello, Failure> {
     }
 }
 
-/// The caller's registry row. It must be active, and match the name and region in the caller's certificate.
+/// Returns the calling agent's registration. Fails unless the agent is active, and is registered with the name and
+/// region in its certificate.
 fn registered(rows: &Rows, peer: &PeerIdentity) -> Result<Result<AgentRow, Failure>, Unreadable> {
     let row = query::agent(rows, &AgentId(peer.id.subject.0))?;
     let row = row.filter(|row| row.state == AgentState::Active && row.subject.as_str() == peer.id.to_string());

@@ -90,9 +90,9 @@ pub struct OperatorService {
     members: Option<Arc<Links>>,
     /// Whether this member must remain the only one in its cluster.
     is_alone: bool,
-    /// The clock of a room that is not `up`.
+    /// The clock by which deadlines expire in a stopped room. `None` if this is not a stopped room.
     stopped_room: Option<Arc<dyn Clock>>,
-    /// The clock by which snapshots age while cluster time is stopped.
+    /// Supplies the wall time, so that the reported ages of snapshots keep growing while cluster time stands still.
     clock: Option<Arc<dyn Clock>>,
     /// The problems that this member has detected locally.
     problems: Option<Arc<dyn Problems>>,
@@ -134,7 +134,7 @@ impl OperatorService {
         Self { is_alone: true, ..Self::new(engine) }
     }
 
-    /// Configures the service for a room that is not `up`, where the trash expires by the wall clock.
+    /// Configures the service for a stopped room, where snapshots in the trash expire by the wall clock.
     #[must_use]
     pub fn in_stopped_room(self, clock: Arc<dyn Clock>) -> Self {
         Self { stopped_room: Some(clock), ..self }
@@ -178,8 +178,8 @@ impl OperatorService {
         let lacks_longer_trash = features::lacks_longer_trash(&self.engine, &request.command).await?;
         if level > FeatureLevel::BASE || overwrites_evidence || lacks_longer_trash {
             if self.decide(peer.clone(), request.command.clone()).await?.verdict == Verdict::Denied {
-                // Only a permitted request may raise the feature level. So the denial is logged only if the level that
-                // the command needs is already enabled.
+                // Submit the denied request, so that the audit log records it. A denied request must not raise the
+                // cluster's feature level, so this works only if the level that the command needs is already enabled.
                 let denied = access::submit(&self.engine, request, peer.id).await;
                 return denied.map_err(|_| access::forbidden());
             }
@@ -211,7 +211,8 @@ impl OperatorService {
         Ok(index)
     }
 
-    /// Tries to enable the feature level that restores will need, because a member may be down by then.
+    /// Tries to enable the feature level for auditing restores in advance. Enabling a level needs every member, and a
+    /// member may be down by the time of a restore.
     fn prepare_restores(&self) {
         let Some(members) = self.members.clone() else { return };
         let engine = self.engine.clone();
@@ -221,8 +222,8 @@ impl OperatorService {
     async fn lease(&self, request: TakeLeaseRequest, peer: PeerIdentity) -> Result<bool, Failure> {
         let (lease, holder) = (fixed(&request.lease, "a lease's id")?, fixed(&request.holder, "a holder's id")?);
         access::read(&self.engine, peer, "status.show", |_| Ok(())).await?;
-        // The lease holder sends notifications. It learns of restores from the audit log, which records them only once
-        // their feature level is enabled.
+        // The host that holds the lease sends notifications, and learns of restores from the audit log. The audit log
+        // records restores only at the feature level `RESTORE_AUDIT`, so enable that level now.
         self.prepare_restores();
         Ok(self.leases.take(lease, holder, self.now_ms().await?))
     }
@@ -232,11 +233,12 @@ impl OperatorService {
         let (change, request) = members::change(request, &peer).map_err(|what| rejected("malformed", what))?;
         let decision = self.decide(peer.clone(), request.command.clone()).await?;
         if decision.verdict == Verdict::Denied {
-            // Submit the request anyway, so that the audit log records the attempt.
+            // Submit the request although it was denied, so that the audit log records the attempt.
             return access::submit(&self.engine, request, peer.id).await;
         }
         let request = crate::state::Request { decision, ..request };
-        // If the membership changed but the registry rejects the accompanying command, report that rejection.
+        // The Raft membership change carries a command that updates the member registry. If that command is rejected,
+        // report the rejection, even though the membership has changed.
         match self.engine.change(change, Some(request)).await {
             Ok(answer) => access::outcome(&self.engine, answer).await,
             Err(error) => Err(engine_failure(error)),
@@ -339,7 +341,8 @@ impl OperatorService {
         peer: PeerIdentity,
     ) -> Result<get_outlook_reply::Result, Failure> {
         let now_ms = self.now_ms().await?;
-        // This read fails on a non-leader, so the forecast used below comes from the leader's memory.
+        // Only the leader's scheduler has a forecast. This read fails on any other member, so the forecast used below
+        // is the leader's.
         let (source, look) = (request.source.clone(), move |rows: &_, _: &_| outlook::asked(rows, &request));
         let after = scopes::read(&self.engine, peer.clone(), "outlook.show", source, look).await?;
         let mut page = self.foresight.page(&after, now_ms);

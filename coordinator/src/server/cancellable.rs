@@ -32,7 +32,7 @@ pub struct CancellableStream<S, R> {
 /// A stream with a deadline.
 pub(super) type Timed<S> = CancellableStream<S, DeadlinePassed>;
 
-/// The reason for a stream whose deadline has passed.
+/// The cancellation reason of a stream whose deadline has passed.
 pub(super) struct DeadlinePassed;
 
 impl Reason for DeadlinePassed {
@@ -107,7 +107,7 @@ mod tests {
 
     use super::*;
 
-    /// Longer than any operation that does not wait for the peer.
+    /// A test timeout that is ample for any operation that does not wait for the peer.
     const LIMIT: Duration = Duration::from_secs(20);
 
     /// Starts an operation that waits for the peer, expires the deadline, and returns the operation's error.

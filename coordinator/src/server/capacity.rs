@@ -20,9 +20,10 @@ use rustix::process::{Resource, getrlimit};
 pub use strongroom_host::system::raise_descriptors;
 use strongroom_platform::transport::HANDSHAKES_MAX;
 
-/// Maximum slots for agents and depots. With more, one pass over all their streams takes longer than an election.
+/// The maximum number of connections from agents and depots. With more, iterating over all their streams would take
+/// longer than a Raft election.
 const HOSTS_MAX: usize = 16_384;
-/// Maximum slots reserved for other members, for operators, and for certificate renewals.
+/// The maximum numbers of connection slots reserved for other members, for operators, and for certificate renewals.
 const MEMBERS_MAX: usize = 2_048;
 const OPERATORS_MAX: usize = 1_024;
 const RENEWING_MAX: usize = 256;
@@ -49,13 +50,14 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// Maximum slots per identity once the pool is half full.
+    /// The maximum number of connections that one identity may have in this pool, once the pool is half full.
     pub(super) const fn per_identity_share(self) -> usize {
         match self {
             Self::Members => 64,
             Self::Operators => 8,
             Self::Renewing => 1,
-            // One connection, a second until the first is found dead, and both again for a renewed certificate.
+            // A host needs one connection, plus a second if it reconnects before the first is detected as dead. A
+            // certificate renewal can double that.
             Self::Hosts => 4,
         }
     }
@@ -165,7 +167,7 @@ mod tests {
         assert_eq!(Capacity::default().hosts(), HOSTS_MAX);
         // A machine with little memory accepts fewer hosts, whatever its descriptor limit.
         assert_eq!(Capacity::of(1 << 20, GIB).hosts(), 2_730);
-        // So does a machine with the default descriptor limit.
+        // A machine with the default descriptor limit accepts few hosts, however much memory it has.
         assert!(Capacity::of(1_024, 64 * GIB).hosts() < 600);
     }
 

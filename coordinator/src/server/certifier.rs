@@ -1,7 +1,8 @@
 //! Issues certificates with this member's issuer: signs each, commits it to the state, and only then returns it.
 //!
-//! Enforces that order, although other steps may come in between. An uncommitted certificate is never released, so a
-//! certificate that is not in the state was never used, and a denial that commits first takes precedence.
+//! This module enforces that sequence, although callers may do other work between the steps. An uncommitted certificate
+//! is never released, so a certificate that is not in the state was never used. If the identity is added to the
+//! deny-list before the commit, the certificate is not issued.
 
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -25,8 +26,8 @@ use crate::state::{Outcome, Refusal, query};
 /// Timeout for committing a certificate.
 pub const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Minimum remaining validity of the issuer for an enrolment: enough for the new host to find another member for its
-/// next certificate. A renewal accepts any remaining validity.
+/// How long the issuer certificate must still be valid to enrol a new host. This gives the host time to find another
+/// member that can renew its certificate. Renewals have no such minimum.
 pub const LEFT_FOR_NEWCOMERS_MIN: Duration = Duration::from_hours(1);
 
 /// Why a certificate was not issued.
@@ -129,8 +130,8 @@ impl Certifier {
         self.give(self.sign(request)?, IssuanceBasis::Certificate(renews)).await
     }
 
-    /// Signs a certificate for an enrolment without releasing it, so that a problem with this member's issuer is
-    /// detected before anything is committed.
+    /// Signs a certificate for an enrolment without handing it out yet. Signing first detects a problem with this
+    /// member's issuer before anything is committed.
     pub async fn sign_for_newcomer(&self, request: &CheckedRequest) -> Result<Signed, CertifyError> {
         let signed = self.sign(request)?;
         if !self.covers(LEFT_FOR_NEWCOMERS_MIN, self.clock.wall()) {
@@ -167,7 +168,8 @@ impl Certifier {
         });
         match found.await {
             Ok(Ok(is_denied)) => Ok(is_denied),
-            // A member that can't check the deny-list issues nothing. Nothing has been proposed yet.
+            // A member that can't check the deny-list issues no certificate. The error is `NotDone`, because no command
+            // has been proposed yet.
             Ok(Err(_)) | Err(_) => Err(CertifyError::Forward(ForwardError::NotDone)),
         }
     }

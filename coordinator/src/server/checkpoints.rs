@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The leader signs every ten seconds if there are new events, or after a thousand events. Each member generates its
-//! own key in its directory, and the key never leaves it. All keys carry the audit log's name.
+//! own key in its directory, and the key never leaves that directory. Every member's key is named after the audit log.
 //!
 //! A checkpoint signs a linearisable read of applied events, so any two checkpoints describe the same history, even if
 //! different leaders signed them. A checkpoint is committed to the state before it is published. The key file survives
@@ -32,11 +32,11 @@ use crate::state::{Actor, Command, Decision, Outcome, Request, Rows, Sequence, S
 /// The key file in the member's directory: 32 random bytes.
 const KEY_PATH: &str = "audit.key";
 const SEED_LEN: u64 = 32;
-/// Interval between checks for unsigned events.
+/// Interval between checks for audit events that no signed checkpoint covers yet.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum time for which events stay unsigned while there is a leader.
+/// Maximum time for which audit events stay without a signed checkpoint while there is a leader.
 const SIGN_INTERVAL: Duration = Duration::from_secs(10);
-/// The number of unsigned events that triggers a checkpoint at the next check.
+/// The number of unsigned audit events at which a checkpoint is signed without waiting for `SIGN_INTERVAL`.
 const UNSIGNED_MAX: u64 = 1_000;
 
 /// Why the signing key can't be loaded or created.
@@ -95,7 +95,7 @@ pub enum NotSigned {
     /// This member is not the leader, or has lost leadership.
     #[error("this member is not the leader")]
     NotLeader,
-    /// The rows can't be read.
+    /// The coordinator's state rows can't be read.
     #[error(transparent)]
     Rows(#[from] Unreadable),
     /// The checkpoint can't be signed.
@@ -162,8 +162,8 @@ impl CheckpointSigner {
         Ok(Self { member, key })
     }
 
-    /// Signs a checkpoint of the applied events, if this member is the leader and some are unsigned. Returns whether it
-    /// signed one.
+    /// Signs an audit checkpoint, if this member is the leader and some audit events are not covered by a checkpoint
+    /// yet. Returns whether a checkpoint was signed.
     pub async fn sign(&self, engine: &Engine) -> Result<bool, NotSigned> {
         let signed = read_state(engine).await?;
         if signed.unsigned() == 0 {
@@ -172,8 +172,8 @@ impl CheckpointSigner {
         self.sign_seen(engine, signed).await.map(|()| true)
     }
 
-    /// The commands that a single member must submit next to sign these rows: the key's registration if the key is
-    /// unknown, or else a checkpoint if any events are unsigned.
+    /// Returns the next commands that the only member of a cluster must submit to sign the audit log. They register the
+    /// signing key if the cluster does not know it yet. Otherwise they store a checkpoint, if any events are unsigned.
     pub(super) fn due(&self, rows: &Rows) -> Result<Vec<Command>, NotSigned> {
         let signed = SigningState::of(rows)?;
         let key = self.key.verifier_key();
@@ -191,7 +191,8 @@ impl CheckpointSigner {
         let key = self.key.verifier_key();
         if !signed.keys.iter().any(|row| row.key == *key) {
             ask(engine, RegisterAuditKey { member: self.member, key: key.clone() }.into()).await?;
-            // The registration is itself an event, which the checkpoint must cover.
+            // Registering the signing key added an audit event. Reread the state, so that the checkpoint covers that
+            // event too.
             signed = read_state(engine).await?;
         }
         let checkpoint = Checkpoint::new(key.name().clone(), signed.head).sign(&self.key)?;

@@ -12,7 +12,8 @@ use strongroom_proto::clocks::v1::clocks_server::Clocks;
 use strongroom_proto::clocks::v1::{ReadTimeReply, ReadTimeRequest};
 use tonic::{Request, Response, Status};
 
-/// If the member's time differs from its system clock by more than this, the member is using other members' time.
+/// If the member's corrected time differs from its system clock by more than this, the time is considered to come from
+/// the other members' clocks.
 const OWN_CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 /// The uncertainty of a time taken from other members, whose clocks agree to within a minute.
 const PEER_TIME_ERROR: Duration = Duration::from_mins(1);

@@ -11,11 +11,12 @@
 //! requested.
 //!
 //! A leader uses its own commit index. That is safe because a leader without a quorum steps down within two election
-//! timeouts, and entries that can't commit while it waits for a lost region were never acknowledged. So a denial closes
-//! the last connection within half a minute, two election timeouts and one refresh, which is less than the guaranteed
-//! minute.
+//! timeouts. A leader may also be unable to commit while it waits for a lost region, but the pending entries were never
+//! acknowledged. So all connections of a peer that is added to the deny-list close within half a minute, two election
+//! timeouts and one refresh, which is less than the guaranteed minute.
 //!
-//! Members are exempt. Raft ignores removed members anyway, and members that shut each other out could never reconnect.
+//! Connections from other members stay open even without contact. Raft ignores removed members anyway, and members that
+//! shut each other out could never reconnect.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,21 +32,24 @@ use super::peers::Links;
 use crate::id::{LogIndex, MemberId};
 use crate::raft::{RaftStatus, Role};
 
-/// How long a member may keep serving without contact. An election, a restart or a slow disk takes less.
+/// How long a member may keep serving clients without confirming that it is up to date with the leader. An election, a
+/// restart or a slow disk causes a shorter gap.
 pub(super) const CUT_OFF_AFTER: Duration = Duration::from_secs(30);
 /// Timeout for the leader to report its commit index.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Tracks when this member was last known to have applied all committed entries.
 pub(super) struct Contact {
-    /// The time of a request and the leader's commit index: the oldest such pair that is not yet applied here.
+    /// The oldest commit index reported by the leader that this member has yet to apply, with the time at which this
+    /// member requested it.
     pending: Option<(MonotonicTime, LogIndex)>,
     as_of: Option<MonotonicTime>,
     lost_after: Duration,
 }
 
 impl Contact {
-    /// Starts without contact, because entries may have been committed while the process was down.
+    /// Creates a tracker that initially treats the member as out of date, because log entries may have been committed
+    /// while the process was down.
     pub(super) const fn new(lost_after: Duration) -> Self {
         Self { pending: None, as_of: None, lost_after }
     }
@@ -57,7 +61,7 @@ impl Contact {
         }
     }
 
-    /// Records a refresh of the deny-list that began when `applied` had been applied.
+    /// Records a refresh of the deny-list. `applied` is the member's applied log index when the refresh began.
     pub(super) fn record_refresh(&mut self, applied: LogIndex) {
         if let Some((asked, commit_index)) = self.pending
             && commit_index <= applied
@@ -66,13 +70,14 @@ impl Contact {
         }
     }
 
-    /// Whether the last contact is too old to decide who may stay connected.
+    /// Whether this member was last known to be up to date with the leader too long ago. Its deny-list is then too
+    /// stale to decide which peers may stay connected.
     pub(super) fn is_lost(&self, now: MonotonicTime) -> bool {
         self.as_of.is_none_or(|as_of| now.since(as_of) >= self.lost_after)
     }
 }
 
-/// The log indexes from one poll, taken before the deny-list is read.
+/// This member's applied index and the leader's commit index, both read just before a refresh of the deny-list.
 pub(super) struct LogProgress {
     /// The index applied on this member.
     pub(super) applied: LogIndex,

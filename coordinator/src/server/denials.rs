@@ -7,10 +7,10 @@
 //! no refresh for half a minute ──► the watch is closed: all connections are refused and closed
 //! ```
 //!
-//! Copies this member's own rows into its [`DenyWatch`]. The `contact` module determines whether those rows are up to
-//! date; a member without contact admits only other members. The rows are the only persistent copy, so a starting
-//! member loads the full list before it listens. A member that can't refresh the list fails closed, because it can't
-//! know whom it would wrongly admit.
+//! Copies the deny-list rows of this member's state into its [`DenyWatch`]. The `contact` module determines whether
+//! those rows are up to date; a member that has lost contact with the leader admits only other members. The rows are
+//! the only persistent copy, so a starting member loads the full list before it listens. A member that can't refresh
+//! the list fails closed, because it can't know whom it would wrongly admit.
 //!
 //! New entries are read first and published at once. An entry that stays in memory after its removal from the list
 //! blocks no peer that could otherwise connect, so removals are found afterwards, a few pages at a time. Progress is
@@ -34,16 +34,19 @@ use crate::state::identity::denials::Denial;
 use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::{Rows, Unreadable, query};
 
-/// How long refreshes may fail through overload before the list counts as lost. Together with the other delays, this
-/// leaves nearly half of the minute within which a revocation must take effect.
+/// How long refreshes of the deny-list may fail because of overload before the member rejects all peers. A revocation
+/// must take effect within a minute. This timeout and the other delays use just over half of that minute.
 const STALE_MAX: Duration = Duration::from_secs(30);
-/// The refresh interval while the member has no contact. It bounds the delay after a start or a reconnection.
+/// The interval between deny-list refreshes while the member has no contact with the leader. It bounds how long clients
+/// are still refused after a start or a reconnection.
 const SWEEP_UNTIL_CONTACT: Duration = Duration::from_millis(100);
-/// Timeout for one refresh.
+/// Timeout for one refresh of the in-memory deny-list.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum pages per refresh: the full list, plus entries added in the meantime.
+/// The maximum number of deny-list pages that one refresh reads: enough for a full list, plus entries added during the
+/// refresh.
 const PAGES_MAX: usize = DENIED_MAX / PAGE_ROWS_MAX + 8;
-/// Pages checked for removed entries per refresh. A full pass takes about ten seconds, and nothing waits for it.
+/// The number of deny-list pages that each refresh checks for removed entries. Checking a full list then takes about
+/// ten seconds, which delays nothing else.
 const REMOVAL_CHECK_PAGES: usize = 8;
 
 /// Why the deny-list can't be refreshed.
@@ -52,7 +55,7 @@ pub(super) enum RefreshError {
     /// The member is overloaded.
     #[error("the member is overloaded")]
     Busy,
-    /// The rows can't be read, or are not a valid list.
+    /// The deny-list's state rows can't be read, or are invalid.
     #[error("the deny-list can't be read")]
     Unreadable,
     /// The member has stopped.
@@ -77,7 +80,7 @@ impl From<Unreadable> for RefreshError {
 
 /// A paginated source of deny-list entries.
 pub(super) trait Listing {
-    /// Up to [`PAGE_ROWS_MAX`] entries after a version, in version order.
+    /// Returns up to [`PAGE_ROWS_MAX`] entries that were added after version `after` of the deny-list, oldest first.
     async fn page(&self, after: u64) -> Result<Page, RefreshError>;
 }
 
@@ -122,24 +125,24 @@ impl DeniedPeer {
     }
 }
 
-/// One pass over the list to find removed entries.
+/// A scan of the stored deny-list, to find entries that were removed from it but are still in memory.
 #[derive(Clone, Copy)]
 struct RemovalPass {
-    /// The number of removed entries when the pass began.
+    /// The total number of entries that had ever been removed from the deny-list when this scan began.
     ended: u64,
-    /// The version that the pass has reached.
+    /// The version of the last deny-list entry that this scan has checked.
     after: u64,
 }
 
 /// The in-memory copy of the deny-list, up to some version.
 pub(super) struct Denials {
     watch: Arc<DenyWatch>,
-    /// The loaded entries, by version.
+    /// The loaded entries, keyed by the deny-list version at which each was added.
     held: BTreeMap<u64, DeniedPeer>,
     /// The version of the last entry loaded.
     after: u64,
     version: u64,
-    /// The number of removals that this copy reflects; `None` before the first page.
+    /// How many removals from the stored deny-list are reflected in memory. `None` until the first page has been read.
     ended: Option<u64>,
     round: Option<RemovalPass>,
     is_published: bool,
@@ -160,26 +163,29 @@ impl Denials {
         }
     }
 
-    /// Brings the copy up to date with the state. Entries read before an error are kept.
+    /// Brings the in-memory deny-list up to date with the state. Entries read before an error are kept.
     pub(super) async fn refresh(&mut self, listing: &impl Listing) -> Result<(), RefreshError> {
         let ended = self.catch_up(listing).await?;
         if self.held.len() <= DENIED_MAX {
             self.publish()?;
         }
         match self.drop_removed(listing, ended).await {
-            // Dropping removed entries can wait, as long as the copy is within its size limit.
+            // Dropping removed entries can wait, as long as the in-memory deny-list is within its size limit.
             Err(RefreshError::Busy) if self.held.len() <= DENIED_MAX => Ok(()),
             dropped => dropped,
         }?;
-        // A copy above the size limit still holds removed entries. The next refresh continues to drop them.
+        // If the in-memory deny-list exceeds the size limit, it still holds entries that were removed from the state.
+        // The next refresh continues to drop them.
         if self.held.len() > DENIED_MAX { Err(RefreshError::Busy) } else { self.publish() }
     }
 
-    /// Reads to the end of the list. Returns the number of entries ever removed from it.
+    /// Loads the deny-list entries that are not in memory yet. Returns the total number of entries ever removed from
+    /// the stored list.
     async fn catch_up(&mut self, listing: &impl Listing) -> Result<u64, RefreshError> {
         for _ in 0..PAGES_MAX {
             let page = listing.page(self.after).await?;
-            // Entries removed before the first page is read are never loaded.
+            // Entries that were removed before the first page was read are never loaded, so those removals count as
+            // already handled.
             self.ended.get_or_insert(page.ended);
             self.note(&page.entries)?;
             if page.is_last() {
@@ -199,7 +205,8 @@ impl Denials {
         Ok(())
     }
 
-    /// Continues the pass that finds removed entries, if any have been removed.
+    /// Drops entries from memory that were removed from the stored deny-list, resuming the scan where the previous
+    /// refresh stopped. Does nothing if there are no new removals.
     async fn drop_removed(&mut self, listing: &impl Listing, ended: u64) -> Result<(), RefreshError> {
         let pages = if self.held.len() > DENIED_MAX { PAGES_MAX } else { REMOVAL_CHECK_PAGES };
         for _ in 0..pages {
@@ -213,7 +220,7 @@ impl Denials {
         Ok(())
     }
 
-    /// Drops the loaded entries that are in the range of a page but missing from it.
+    /// Drops each in-memory entry that `page` does not contain although its version is in the page's range.
     fn compare(&mut self, round: RemovalPass, page: &Page) {
         let listed: BTreeSet<u64> = page.entries.iter().map(|(version, _)| *version).collect();
         let end = listed.last().copied().filter(|_| !page.is_last()).unwrap_or(u64::MAX).min(self.after);
@@ -231,7 +238,8 @@ impl Denials {
         }
     }
 
-    /// Publishes the list to the watch, if it has changed.
+    /// Publishes the in-memory deny-list, if it has changed, to the `DenyWatch` that handshakes and open connections
+    /// consult.
     fn publish(&mut self) -> Result<(), RefreshError> {
         if self.is_published {
             return Ok(());
@@ -273,8 +281,8 @@ impl Denials {
         looked.unwrap_or(Err(RefreshError::Busy))
     }
 
-    /// Handles the result of a refresh, and closes the list if it is stale or unreadable. Returns the time of the last
-    /// successful refresh, or `None` if the member has stopped.
+    /// Handles the result of a deny-list refresh, and denies all peers if the list is stale or unreadable. Returns the
+    /// time of the last successful refresh, or `None` if the member has stopped.
     fn handle_refresh(
         &mut self,
         looked: Result<(), RefreshError>,
@@ -292,7 +300,7 @@ impl Denials {
     }
 }
 
-/// Loads the list for the first time, before any peer is admitted. Returns false if the member has stopped.
+/// Loads the deny-list for the first time, before any peer is admitted. Returns false if the member has stopped.
 pub(super) async fn load_initial(engine: &Engine, denials: &mut Denials) -> bool {
     let mut is_logged = false;
     loop {
@@ -325,7 +333,7 @@ pub(super) async fn keep_refreshing(
     let mut last = clock.monotonic();
     loop {
         let asked = clock.monotonic();
-        // Use a timeout, so that the list is closed even if the member's thread is stuck.
+        // Use a timeout, so that this loop can still deny all peers if the member's thread is stuck.
         let heard = match tokio::time::timeout(REFRESH_TIMEOUT, leader.poll()).await {
             Ok(Ok(heard)) => Some(heard),
             Ok(Err(EngineError::Overloaded)) | Err(_) => None,
@@ -345,7 +353,8 @@ pub(super) async fn keep_refreshing(
             Some(followed) => last = followed,
             None => return,
         }
-        // Evaluate at the time of the request to the leader, so that a slow refresh is not a loss of contact.
+        // Check contact as of the time at which the leader was polled, so that a slow deny-list refresh is not mistaken
+        // for a loss of contact with the leader.
         open.cut_off(contact.is_lost(asked));
         let closed = open.sweep();
         if closed > 0 {

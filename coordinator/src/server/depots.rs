@@ -73,9 +73,9 @@ pub struct DepotService {
     engine: Engine,
     backups: Backups,
     clock: Arc<dyn Clock>,
-    /// Connections to the other members; a room has none.
+    /// The connections to the other members. `None` in a room, which has only one member.
     members: Option<Arc<super::peers::Links>>,
-    /// The failure detector; a room has none.
+    /// Tracks which depots are up. `None` in a room (a local installation).
     liveness: Option<Arc<HostLiveness>>,
 }
 
@@ -220,7 +220,8 @@ impl DepotService {
     }
 }
 
-/// The caller's registry row. It must match the name and region in the caller's certificate.
+/// Returns the calling depot's registration. Fails unless the depot is registered with the name and region in its
+/// certificate.
 pub(super) fn registered(rows: &Rows, peer: &PeerIdentity) -> Result<Result<DepotRow, Failure>, Unreadable> {
     let row = query::depot(rows, &DepotId(peer.id.subject.0))?;
     let Some(row) = row.filter(|row| row.subject.as_str() == peer.id.to_string()) else {
@@ -262,9 +263,10 @@ fn judge_upload(
     }
     let live = query::epoch(rows, &source)?.unwrap_or_default();
     let is_current = if (upload, epoch) == (UploadId([0; 16]), 0) {
-        // A journal upload has no upload session: it only requires that the source is assigned to the agent. So moving
-        // the source fences it, but starting a snapshot does not. The policy need not be continuous, so that the spool
-        // still drains after continuous protection is turned off.
+        // A journal upload has no upload session, and only requires that the source is assigned to the agent. So moving
+        // the source to another agent fences a journal upload, but starting a snapshot does not. The backup policy need
+        // not be continuous, so that the agent can still upload spooled segments after continuous protection is turned
+        // off.
         query::source_moves(rows, &source)?.and_then(|it| it.current).is_none_or(|it| it.is_adopted)
     } else {
         (live.live, live.epoch) == (Some(upload), epoch)

@@ -40,19 +40,20 @@ pub use self::EngineCounters as Tally;
 
 /// Maximum queued inputs. Further ones are rejected as overload.
 const INPUTS_MAX: usize = 16 * 1024;
-/// Maximum queued bytes of envelopes from other members. At the limit, their streams are blocked.
+/// Maximum queued bytes of messages from other members. At the limit, this member stops reading from their streams.
 const ENVELOPE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Maximum inputs per iteration of the event loop.
 const BATCH_MAX: usize = 1_024;
 /// Maximum jobs queued for a worker. Only one job of each kind exists at a time.
 const JOBS_MAX: usize = 4;
 
-/// Reads the rows on the member's thread. It must be quick.
+/// A closure that reads the state rows. It runs on the member's thread, so it must be quick.
 type Look = Box<dyn FnOnce(Result<&Rows, Answer>) + Send>;
-/// Inspects the member on its thread. It must be quick.
+/// A closure that inspects the member. It runs on the member's thread, so it must be quick.
 type Inspect = Box<dyn FnOnce(&Member) + Send>;
 
-/// Builds a request, or none, from the member's current state. It must be quick.
+/// A closure that builds a request from the member's current state, or returns `None` to propose nothing. It runs on
+/// the member's thread, so it must be quick.
 type Prepare = Box<dyn FnOnce(&Member) -> Option<Request> + Send>;
 
 enum Input {
@@ -61,7 +62,8 @@ enum Input {
         prepare: Prepare,
         reply: oneshot::Sender<Answer>,
     },
-    /// A message from another member, with the permit for its bytes in the queue.
+    /// A message from another member, with the permit that counts its size against `ENVELOPE_BYTES_MAX` while it is
+    /// queued.
     Envelope(Envelope, OwnedSemaphorePermit),
     Submit {
         request: Request,
@@ -99,7 +101,7 @@ pub trait Network: Send + Sync {
     /// Sends a message, or drops it.
     fn send(&self, envelope: Envelope);
 
-    /// Sends a copy of the state.
+    /// Sends a Raft snapshot to another member.
     fn send_snapshot(&self, job: SnapshotJob);
 }
 
@@ -191,7 +193,7 @@ impl Engine {
         self.inputs.max_capacity() - self.inputs.capacity()
     }
 
-    /// The counters since this process opened the member.
+    /// Returns the monitoring counters, which start at zero when this process opens the member.
     pub fn tally(&self) -> &EngineCounters {
         &self.counters
     }
@@ -206,7 +208,8 @@ impl Engine {
         self.inputs.send(Input::Event(event)).await.map_err(|_| EngineError::Ended)
     }
 
-    /// Wakes the thread to check its clock. An overloaded thread checks it anyway.
+    /// Wakes the member's thread, so that it checks whether a tick is due. A full queue is not an error, because a busy
+    /// thread makes that check anyway.
     pub fn wake(&self) -> Result<(), EngineError> {
         match self.enqueue(Input::Wake) {
             Err(EngineError::Overloaded) | Ok(()) => Ok(()),
@@ -224,7 +227,8 @@ impl Engine {
         self.inputs.closed().await;
     }
 
-    /// Queues an envelope, and waits for space if necessary. This applies backpressure to the sender's connection.
+    /// Queues a message from another member, and waits for space if necessary. This applies backpressure to the
+    /// sender's connection.
     pub async fn envelope(&self, envelope: Envelope) -> Result<(), EngineError> {
         let bytes = envelope.encoded_len().min(ENVELOPE_BYTES_MAX);
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
@@ -240,8 +244,8 @@ impl Engine {
         answer.await.map_err(|_| EngineError::Ended)
     }
 
-    /// Proposes a command that `prepare` builds from the member's state, with no other input handled in between.
-    /// Returns the error of `prepare` if it builds none.
+    /// Proposes a command that `prepare` builds from the member's state, with no other input handled in between. If
+    /// `prepare` fails, nothing is proposed and its error is returned.
     pub async fn submit_prepared<E: Send + 'static>(
         &self,
         prepare: impl FnOnce(&Member) -> Result<Request, E> + Send + 'static,
@@ -273,8 +277,8 @@ impl Engine {
         answer.await.map_err(|_| EngineError::Ended)
     }
 
-    /// Copies the state as of its last flush. If the caller has gone when the copy is ready, the copy is removed at
-    /// once.
+    /// Copies the state, as of its last flush, to a temporary file. If the caller has stopped waiting by the time the
+    /// copy is ready, the file is deleted at once.
     pub async fn copy(&self) -> Result<Result<TemporaryFile, Answer>, EngineError> {
         let (reply, copied) = oneshot::channel();
         self.enqueue(Input::Copy(reply))?;
@@ -336,7 +340,7 @@ fn catch_panic<T>(act: impl FnOnce() -> Result<T, MemberError>) -> Result<T, Mem
     std::panic::catch_unwind(AssertUnwindSafe(act)).unwrap_or(Err(MemberError::Panicked))
 }
 
-/// The details of a pending proposal that the counters need.
+/// The details of a pending proposal that are kept to update the metrics when its outcome arrives.
 #[derive(Clone, Copy)]
 struct Proposal {
     family: &'static str,

@@ -4,7 +4,7 @@
 //!
 //! 1. The secret is checked, and a token that is no longer valid is refused, before anything is proposed. So
 //!    unauthenticated peers can't fill the log or use up sessions.
-//! 2. The certificate request is checked against the identity that follows from the token.
+//! 2. The certificate request is checked against the identity that the token grants.
 //! 3. The certificate is signed. A member whose issuer can't sign must not spend a token that another member could use.
 //! 4. One log entry spends the token, so exactly one enrolment wins.
 //! 5. The certificate is committed with a reference to the token, and returned.
@@ -64,7 +64,7 @@ struct VerifiedToken {
     identity: Option<Subject>,
 }
 
-/// A token's state, as read from the rows.
+/// A join token as stored in the coordinator's state, with its validity and the identity that it grants.
 struct TokenLookup {
     row: TokenRow,
     identity: Option<Subject>,
@@ -86,7 +86,7 @@ impl EnrolmentService {
             return Err(failure(Class::Retry, "tries", what, "Wait a minute, then retry."));
         }
         let verified = self.verify_bearer(bearer).await;
-        // A transient failure is not the caller's fault, and does not count.
+        // A transient failure is not the caller's fault, and does not count towards the address's rate limit.
         if verified.as_ref().is_err_and(|failure| failure.class() == Class::Rejected || failure.code == "token") {
             self.tries.count(from, now);
         }
@@ -104,7 +104,7 @@ impl EnrolmentService {
             .map_err(|_| refused("malformed", "a token's secret must be 32 bytes"))?;
         let TokenLookup { row, identity, worthless } = self.known(token).await?;
         let hash = SecretHash(secret_hash(&secret));
-        // BLAKE3 hashes are compared in constant time.
+        // Hash both values again, because `blake3::Hash` compares in constant time.
         if blake3::hash(&hash.0) != blake3::hash(&row.secret_hash.0) {
             return Err(refused("token", "unknown join token"));
         }
@@ -114,8 +114,8 @@ impl EnrolmentService {
         }
     }
 
-    /// Looks up a token. The leader uses a linearisable read. Any other member reads its local rows, which may not have
-    /// the token yet.
+    /// Looks up a token. The leader uses a linearisable read. Any other member reads its local state, which may not
+    /// have the token yet.
     async fn known(&self, token: TokenId) -> Result<TokenLookup, Failure> {
         let engine = self.certifier.forwarder().engine();
         let again = |error: EngineError| failure(Class::Retry, "busy", &error.to_string(), "Retry the request.");
@@ -167,7 +167,8 @@ impl EnrolmentService {
         })
     }
 
-    /// Counts a refusal against the address, and returns its failure.
+    /// Counts a refused enrolment towards the rate limit of the address `from`, and converts the refusal into a
+    /// `Failure`.
     fn count_refusal(&self, refusal: Refusal, from: Origin) -> Failure {
         self.tries.count(from, self.clock.monotonic());
         refused(refusal.code(), &refusal.to_string())
@@ -201,7 +202,8 @@ impl EnrolmentService {
             let outcome = self.certifier.forwarder().ask_plain(spend.into(), PATIENCE).await;
             match outcome.map_err(forward_failure)? {
                 Outcome::Done(_) => {}
-                // The leader accepts enrolments only from voters, and this member has just joined.
+                // The leader accepts enrolments only from voters. This member has just joined the cluster, and is still
+                // a learner.
                 Outcome::Rejected(Refusal::Forbidden) => {
                     return Err(failure(
                         Class::Retry,
@@ -217,7 +219,8 @@ impl EnrolmentService {
         self.certifier.give(signed, ground).await.map_err(|error| failure_of(&error))
     }
 
-    /// Why a spent token can't yield another certificate for this caller, according to this member's local state.
+    /// Checks, against this member's local state, whether the caller may get another certificate with a join token that
+    /// is already spent. Returns the refusal if not.
     async fn unanswerable(
         &self,
         spent: Spent,

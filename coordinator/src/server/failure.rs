@@ -87,7 +87,8 @@ async fn address_of(engine: &Engine, leader: Option<MemberId>) -> Option<String>
     row.details.map(|details| details.api_address.to_string())
 }
 
-/// A member's registry row. An unreadable row gives `None` here; other code stops the member when it meets such a row.
+/// Looks up a member in the registry. Returns `None` for an unreadable state row too, because other code stops this
+/// member when it reads such a row.
 pub(super) fn member_row(rows: &Rows, id: MemberId) -> Option<MemberRow> {
     query::member(rows, &id).ok().flatten()
 }

@@ -22,16 +22,17 @@ use crate::state::host_levels::HostLevels;
 use crate::state::placement::would_delete_copies;
 use crate::state::{Command, query};
 
-/// How long one member may take to report its level.
+/// Timeout for another member to report the feature level that it supports.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a backup waits for a level to be enabled.
+/// How long a backup waits for a feature level to be enabled.
 const ENABLE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a request waits for agents and depots to report their levels to a new leader.
+/// How long a request waits for agents and depots to report their supported feature levels to a new leader.
 const HOSTS_TIMEOUT: Duration = Duration::from_secs(6);
-/// After this time in a term, `status` names the hosts that have not reported a level.
+/// Once a leader term has lasted this long, `status` lists the hosts that have not reported their feature level.
 const UNREPORTED_AFTER: Duration = Duration::from_mins(10);
 
-/// Makes sure that `level` is enabled. `links` reaches the other members; a room has none.
+/// Enables the feature level `level`, unless it is already enabled. `links` is used to ask the other members whether
+/// they support the level. A room has no other members to ask.
 pub(super) async fn ensure(engine: &Engine, links: Option<&Links>, level: FeatureLevel) -> Result<(), Failure> {
     if level <= look(engine, |rows| enabled(rows).map(Ok)).await? {
         return Ok(());
@@ -54,7 +55,8 @@ pub(super) async fn ensure(engine: &Engine, links: Option<&Links>, level: Featur
     Ok(())
 }
 
-/// Like [`ensure`], when no operator chose to raise the level. Fails if raising it would delete copies.
+/// Like [`ensure`], for a feature level that no operator explicitly requested. Fails if enabling the level would delete
+/// snapshot copies that residency rules forbid.
 pub(super) async fn ensure_implicitly(
     engine: &Engine,
     links: Option<&Links>,
@@ -67,7 +69,8 @@ pub(super) async fn ensure_implicitly(
     ensure(engine, links, level).await
 }
 
-/// Like [`ensure`], for an operator's request. A stopped room has no `liveness`.
+/// Like [`ensure`], for a feature level that an operator's request needs. `liveness` provides the levels that agents
+/// and depots have reported, and is `None` in a stopped room.
 pub(super) async fn ensure_for_operator(
     engine: &Engine,
     links: Option<&Links>,
@@ -84,7 +87,8 @@ pub(super) async fn ensure_for_operator(
     }
 }
 
-/// Enables [`FeatureLevel::GOVERNANCE`] if all hosts support it, for a request that also works without it.
+/// Enables [`FeatureLevel::GOVERNANCE`] if all hosts support that level. Used for requests that can also proceed while
+/// the level is disabled.
 pub(super) async fn try_governance(
     engine: &Engine,
     links: Option<Arc<Links>>,
@@ -109,7 +113,8 @@ pub(super) async fn lacks_longer_trash(engine: &Engine, command: &Command) -> Re
     Ok(local_level(engine).await? < FeatureLevel::SHORTER_RETENTION && is_changed.await?)
 }
 
-/// Enables [`FeatureLevel::SHORTER_RETENTION`] if all members support it. Agents and depots need not.
+/// Enables [`FeatureLevel::SHORTER_RETENTION`] if all members support it. Agents and depots need not support this
+/// level.
 pub(super) async fn try_longer_trash(engine: &Engine, links: Option<Arc<Links>>) -> Result<(), Failure> {
     if local_level(engine).await? >= FeatureLevel::GOVERNANCE {
         enable_promptly(engine, links, FeatureLevel::SHORTER_RETENTION).await;
@@ -117,14 +122,15 @@ pub(super) async fn try_longer_trash(engine: &Engine, links: Option<Arc<Links>>)
     Ok(())
 }
 
-/// Whether a command overwrites evidence that reports need, in a cluster that has reports but does not yet archive that
-/// evidence.
+/// Whether a command would overwrite a backup policy or an operator record that reports need as evidence. This happens
+/// only at the feature levels that support reports but don't yet archive the old records.
 pub(super) async fn would_lose_evidence(engine: &Engine, command: &Command) -> Result<bool, Failure> {
     Ok(matches!(command, Command::SetContract(_) | Command::RemoveOperator(_))
         && (FeatureLevel::DRILLS..FeatureLevel::GOVERNANCE).contains(&local_level(engine).await?))
 }
 
-/// Returns whether the level was enabled in time. A member that does not answer must not delay the caller.
+/// Tries to enable a feature level, and returns whether that succeeded within a short timeout. An unresponsive member
+/// must not delay the caller.
 async fn enable_promptly(engine: &Engine, links: Option<Arc<Links>>, level: FeatureLevel) -> bool {
     if links.is_none() {
         return ensure_implicitly(engine, None, level).await.is_ok();
@@ -177,7 +183,7 @@ pub(super) async fn outdated_hosts(engine: &Engine, liveness: &HostLiveness) -> 
     hosts.await.map_err(engine_failure)?.map_err(|error| super::failure::unreadable(&error))
 }
 
-/// Whether a backup may write a delta manifest. Enables the newest level once all hosts support it.
+/// Whether a backup may write a delta manifest. Enables the newest feature level once all hosts support it.
 pub(super) async fn allows_delta_manifests(
     engine: &Engine,
     links: Option<Arc<Links>>,
@@ -203,13 +209,13 @@ pub(super) async fn admit_depot(engine: &Engine, supported: FeatureLevel) -> Res
     Err(rejected("depot-too-old", &message))
 }
 
-/// The enabled level, as far as this member has applied the log.
+/// The enabled feature level according to this member's state, which may lag behind the leader's.
 async fn local_level(engine: &Engine) -> Result<FeatureLevel, Failure> {
     let level = engine.inspect(|member| enabled(member.machine().rows())).await.map_err(engine_failure)?;
     level.map_err(|error| super::failure::unreadable(&error))
 }
 
-/// Refuses a new member that could not apply the log.
+/// Refuses a new member that does not support the enabled feature level, and so could not apply the Raft log.
 pub(super) async fn admit(engine: &Engine, supported: FeatureLevel) -> Result<(), Failure> {
     let level = local_level(engine).await?;
     if supported >= level {
@@ -229,7 +235,7 @@ async fn other_members(engine: &Engine) -> Result<Vec<(MemberId, String)>, Failu
     listed.await.map_err(engine_failure)
 }
 
-/// The level that a member reports; `None` if it does not answer.
+/// Asks a member which feature level it supports. Returns `None` if the member does not answer.
 async fn supported_by(links: Option<&Links>, member: MemberId) -> Option<FeatureLevel> {
     let asked = async {
         let channel = links?.channel_to(member).await?.ok()?;

@@ -10,9 +10,9 @@
 //! non-leader sends the request over its peer connection; the leader takes the identity from that connection and
 //! authorises the request itself.
 //!
-//! An outcome that is not known by the timeout is reported as *unknown*, and its sequence number is never reused. A
-//! refusal after a lost response is also unknown, unless it reveals the outcome of the earlier attempt
-//! (`after_lost_response`).
+//! An outcome that is not known by the timeout is reported as *unknown*, and its sequence number is never reused. If a
+//! response is lost and the retry is refused, the outcome is also unknown, unless the refusal reveals the outcome of
+//! the earlier attempt (`after_lost_response`).
 
 mod authorisation;
 mod housekeeping;
@@ -44,13 +44,13 @@ use crate::state::{Actor, Command, Decision, Outcome, Refusal, Request, Sequence
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Timeout for one response from the leader.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Maximum commands in flight in the session. This is far below the number of outcomes that a session remembers, so a
-/// slow command never causes another to be refused.
+/// Maximum commands in flight in this process's client session. The state machine remembers far more outcomes per
+/// session than this, so a slow command never causes another command to be refused.
 pub(super) const UNDER_WAY_MAX: usize = 256;
 
 const _: () = assert!((UNDER_WAY_MAX as u64) < OUTCOMES_MAX);
 
-/// Why a command has no outcome.
+/// Why the forwarder could not obtain a command's outcome from the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForwardError {
     /// The command was never proposed: no leader accepted it in time.
@@ -83,7 +83,7 @@ enum Reach {
     Here,
 }
 
-/// The result of one attempt.
+/// The result of one attempt to submit a command to the leader.
 enum Attempt {
     Outcome(Outcome),
     NotProposed,
@@ -96,16 +96,16 @@ enum Attempt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct NoOutcome {
     error: ForwardError,
-    /// The refusal of the last attempt, if it revealed nothing about an earlier attempt.
+    /// The refusal of the last retry, if that refusal does not show whether an earlier attempt took effect.
     refusal: Option<Refusal>,
 }
 
 /// Interprets an outcome that arrived after the response to an earlier attempt was lost.
 ///
-/// Success is final. In a session, so is a refusal by the command's own rules, because the session would have
-/// remembered the earlier attempt's outcome. Any other refusal concerns only this attempt: the access policy may have
-/// changed, the session may have forgotten the outcome, or a command without a session may be refused because it
-/// already took effect.
+/// Success is final. In a client session, a refusal by the command's own validation is final too: if the earlier
+/// attempt had been applied, the session would have returned that attempt's outcome. Any other refusal concerns only
+/// this attempt: the access policy may have changed, the session may have forgotten the outcome, or a command without a
+/// session may be refused because it already took effect.
 fn after_lost_response(request: &Request, outcome: Outcome) -> Result<Outcome, NoOutcome> {
     let refusal = match outcome {
         Outcome::Done(_) => return Ok(outcome),
@@ -128,14 +128,13 @@ fn after_lost_response(request: &Request, outcome: Outcome) -> Result<Outcome, N
 }
 
 impl Forwarder {
-    /// Creates a forwarder that submits commands as `actor`, the member's own identity, which is used to authorise
-    /// them.
+    /// Creates a forwarder. Its commands are submitted and authorised as `actor`, the member's own identity.
     pub fn new(engine: Engine, links: Arc<Links>, actor: Actor, entropy: Arc<dyn Entropy>) -> Self {
         let in_flight = Semaphore::new(UNDER_WAY_MAX);
         Self { engine, links, actor, entropy, numbers: Numbers::default(), in_flight }
     }
 
-    /// This member's engine.
+    /// The handle to this member's thread.
     pub const fn engine(&self) -> &Engine {
         &self.engine
     }
@@ -180,10 +179,12 @@ impl Forwarder {
         reach: Reach,
         time_max: Duration,
     ) -> Result<Outcome, ForwardError> {
-        // The semaphore is never closed. If it were, nothing would have been submitted either.
+        // `NotDone` is correct for a timeout and for a closed semaphore (which never happens): nothing has been
+        // submitted yet.
         let place = timeout(time_max, self.in_flight.acquire()).await;
         let Ok(Ok(_place)) = place else { return Err(ForwardError::NotDone) };
-        // At most two passes: if the cluster has forgotten the session, nothing was applied, so open a new one.
+        // Try at most twice. If the cluster no longer knows the client session, the command was not applied, so it is
+        // safe to resend in a new session.
         for is_last in [false, true] {
             let session = self.own_session(time_max).await?;
             let Some(number) = self.numbers.next(session) else { continue };
@@ -246,7 +247,8 @@ impl Forwarder {
         known.ok().flatten().unwrap_or(Err(NoOutcome { error: end, refusal: None }))
     }
 
-    /// Makes one attempt. `end` is set to `Unknown` until it is certain that nothing was proposed.
+    /// Makes one attempt to submit the request. `end` is the error to report if the caller times out. It is set to
+    /// `Unknown` during the attempt, and restored only if the request was certainly not proposed.
     async fn attempt(&self, request: &Request, reach: Reach, end: &mut ForwardError) -> Attempt {
         let before = std::mem::replace(end, ForwardError::Unknown);
         let asked = request.clone();
@@ -303,7 +305,8 @@ mod tests {
     fn a_refusal_after_a_lost_response_is_unknown_unless_the_session_remembers_it() {
         let unknown = |refusal| Err(NoOutcome { error: ForwardError::Unknown, refusal: Some(refusal) });
         let rejected = Outcome::Rejected;
-        // The access policy or the session has changed since the lost attempt.
+        // These refusals can mean that the access policy or the session changed after the first attempt, whose response
+        // was lost. That attempt's outcome stays unknown.
         for refusal in [Refusal::Forbidden, Refusal::NoSession, Refusal::AlreadyAcknowledged] {
             assert_eq!(after_lost_response(&request(Some(1)), rejected(refusal)), unknown(refusal));
         }

@@ -1,9 +1,9 @@
 //! Sends an HTTP/2 `GOAWAY` to an authenticated client that has too many connections.
 //!
 //! Writes the frames directly (RFC 9113, sections 3.4, 6.5 and 6.8): the server's initial `SETTINGS`, then a `GOAWAY`
-//! with the code `ENHANCE_YOUR_CALM`. Its readable message starts with a fixed prefix, which guarantees that no request
-//! was processed. A gRPC client sees a refusal that it may retry later. The client's data is then read and discarded
-//! for a while, because unread data would make the kernel reset the connection and lose the `GOAWAY`.
+//! with the code `ENHANCE_YOUR_CALM`. The frame's message text starts with a fixed prefix, which tells the client that
+//! no request was processed. A gRPC client sees a refusal that it may retry later. The client's data is then read and
+//! discarded for a while, because unread data would make the kernel reset the connection and lose the `GOAWAY`.
 
 use std::io;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
 const GOAWAY: u8 = 7;
 /// The HTTP/2 error code for excessive load.
 const ENHANCE_YOUR_CALM: u32 = 0xb;
-/// Maximum length of the message.
+/// Maximum length of the explanatory text in a `GOAWAY` frame.
 const WHY_BYTES_MAX: usize = 200;
 
 /// Refuses and closes a connection on which nothing has been sent yet.

@@ -62,7 +62,8 @@ impl IncidentService {
         Self { engine, forwarder, links, clock, repeats: Arc::default() }
     }
 
-    /// Counts an incident against the caller. Returns the incident if this occurrence is to be recorded.
+    /// Counts an incident under the calling host. Returns the incident if this occurrence (the 1st, 2nd, 4th, 8th …)
+    /// belongs in the audit log.
     fn count(&self, caller: Suspect, seen: ReportIncident) -> Option<ReportIncident> {
         let now = self.clock.monotonic();
         let times = self.repeats.lock().unwrap_or_else(PoisonError::into_inner).count(caller, &seen, now)?;

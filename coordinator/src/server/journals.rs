@@ -1,8 +1,8 @@
 //! Combines the heartbeats of agents and depots with the catalog into the status of a source's journal.
 //!
-//! Heartbeats stay in memory. A confirmed recovery point remains true after its agent has gone, so the last report is
-//! kept and only grows older. A new leader has none, and reports the journal as unknown until agents have had time to
-//! connect.
+//! Heartbeats stay in memory. A confirmed recovery point remains true after its agent has gone, so the agent's last
+//! report is kept, and the recovery point's age keeps increasing. A new leader has no reports, and reports the journal
+//! as unknown until agents have had time to connect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,11 +33,11 @@ fn ms_since(now: MonotonicTime, then: MonotonicTime) -> u64 {
     u64::try_from(now.since(then).as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The last reports of all hosts. Clones share the reports.
+/// The latest journal report from each agent and depot. Clones share the reports.
 #[derive(Clone, Default)]
 pub(crate) struct JournalReports {
     agents: BTreeMap<AgentId, (MonotonicTime, Arc<BTreeMap<SourceId, Progress>>)>,
-    /// The agents whose last heartbeat had no journal, so that their reports are out of date.
+    /// The agents whose last heartbeat listed no journals. Their entries in `agents` are from an earlier heartbeat.
     idle: BTreeSet<AgentId>,
     depots: BTreeMap<DepotId, Arc<BTreeMap<SourceId, Tip>>>,
 }
@@ -47,7 +47,8 @@ impl JournalReports {
         let read = |it: &SourceReport| {
             let source = SourceId(it.source.as_slice().try_into().ok()?);
             let mut progress: Progress = serde_json::from_slice(&it.report).ok()?;
-            // An agent that has restarted might not know what depots confirmed, so keep the earlier values.
+            // A restarted agent might not know how much of the journal the depots have confirmed, so keep the values
+            // from its previous report.
             if let Some((_, earlier)) =
                 self.progress(agent, source, now).filter(|_| progress.confirmed_age_ms.is_none())
             {
@@ -77,7 +78,8 @@ impl JournalReports {
         self.depots.insert(depot, Arc::new(tips.iter().take(JOURNALS_MAX).filter_map(read).collect()));
     }
 
-    /// The age of an agent's last report on a source, and that report as of now.
+    /// Returns the age in milliseconds of an agent's last report on a source's journal, and the report itself with that
+    /// age added to `confirmed_age_ms`.
     fn progress(&self, agent: AgentId, source: SourceId, now: MonotonicTime) -> Option<(u64, Progress)> {
         let (heard, journals) = self.agents.get(&agent)?;
         let (ago_ms, progress) = (ms_since(now, *heard), journals.get(&source)?);
@@ -86,7 +88,8 @@ impl JournalReports {
         Some((ago_ms, Progress { confirmed_age_ms, ..progress.clone() }))
     }
 
-    /// Clears a snapshot request that a run may have satisfied. If it has not, the next heartbeat repeats the request.
+    /// Clears an agent's request for a snapshot, because a run may have satisfied it. If the agent still needs a
+    /// snapshot, its next heartbeat repeats the request.
     pub(super) fn clear_request(&mut self, agent: AgentId, source: SourceId) {
         if let Some(progress) = self.agents.get_mut(&agent).and_then(|(_, all)| Arc::make_mut(all).get_mut(&source)) {
             progress.wants_snapshot = false;
@@ -103,20 +106,20 @@ impl JournalReports {
     }
 }
 
-/// A leader's reports at one moment.
+/// The journal reports that the leader has received from agents and depots, as of `now`.
 pub(crate) struct JournalView {
     pub(super) reports: JournalReports,
     pub(super) now: MonotonicTime,
     pub(super) term_started: MonotonicTime,
 }
 
-/// What the status of a journal depends on, apart from the rows.
+/// The inputs for computing a journal's status, other than the replicated state.
 #[derive(Clone, Copy)]
 pub(crate) struct Observation<'a> {
     pub(crate) cluster_ms: u64,
     pub(crate) wall: WallTime,
     pub(crate) depots: &'a DepotConditions,
-    /// `None` in a stopped room.
+    /// The journal reports from agents and depots; `None` in a stopped room.
     pub(crate) view: Option<&'a JournalView>,
 }
 
@@ -125,7 +128,8 @@ impl Observation<'_> {
         self.cluster_ms.saturating_sub(cluster_ms).max(elapsed_ms(wall, self.wall))
     }
 
-    /// The sequence number, age and time of the newest complete snapshot that has all its copies, one of them reachable.
+    /// Finds the newest complete snapshot that has all its required copies, at least one of them on a reachable depot.
+    /// Returns the snapshot's sequence number, age and time.
     fn base(&self, rows: &Rows, source: SourceId) -> Result<Option<(u64, u64, WallTime)>, Unreadable> {
         let forgotten = retention::tombstones(rows, source)?.forgotten;
         for (id, row) in query::snapshots(rows, source, None, SNAPSHOTS_SEARCHED_MAX)?.rows {
@@ -179,7 +183,8 @@ impl Observation<'_> {
         let (heard_ago_ms, progress) =
             self.view.and_then(|it| it.reports.progress(row.facts.agent, source, it.now)).unzip();
         let (mut progress, base) = (progress.unwrap_or_default(), self.base(rows, source)?);
-        // The agent counts the depots that confirm, but does not know their regions.
+        // The agent counts the depots that confirm its journal, but does not know their regions. So the policy's region
+        // requirement is checked here.
         let spread = Placement::read(rows, source, row, self.depots)?.available();
         if spread.copies >= policy.copies.into() && spread.regions < policy.regions.into() {
             progress.confirmed_age_ms = None;
@@ -205,8 +210,8 @@ impl Observation<'_> {
         };
         let debt_ms = beyond(lag_ms, limit_s);
         let ago = |ms: u64| WallTime(self.wall.0.saturating_sub_unsigned(ms.saturating_mul(1_000)));
-        // The reported age excludes the heartbeat's transit time, so the time computed from it can be too late. Cap it
-        // at the time that the journal reader reported.
+        // `confirmed_age_ms` excludes the heartbeat's transit time, so the recovery point computed from that age can be
+        // too recent. Cap the recovery point at the time that the agent's journal reader reported.
         let confirmed = progress.confirmed_age_ms.map(ago).map(|at| progress.tip.map_or(at, |(.., read)| at.min(read)));
         let until = confirmed.filter(|_| lag_ms == progress.confirmed_age_ms).max(base.map(|(.., taken)| taken));
         let window = journal::window_start(rows, source, &history)?.zip(until);

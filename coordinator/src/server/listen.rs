@@ -58,11 +58,13 @@ pub use self::{IssuanceListenerConfigs as DeskDoors, ListenerConfigs as Doors, U
 const USER_CANCELED_ALERT: [u8; 7] = [21, 3, 3, 0, 2, 2, 90];
 /// How long a new connection waits for this member to gain or regain contact with a leader.
 const CONTACT_TIME_MAX: Duration = Duration::from_secs(1);
-/// At most the handshake limit divided by this number may wait for contact. The others are refused immediately.
+/// Divides the handshake limit to give the number of connections that may wait for this member to contact a leader.
+/// Further connections are refused immediately.
 const WAITING_DIVISOR: usize = 8;
 /// Timeout for a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum connections queued per listener. Each further one waits in its own task, and counts against its limits.
+/// Maximum connections queued per listener. Each further connection waits in its own task, and still counts against the
+/// connection limits.
 const ACCEPTED_MAX: usize = 64;
 /// How long an accepted connection may wait to be served.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -77,9 +79,9 @@ const BACKOFF_DOUBLINGS_MAX: u32 = 5;
 /// The TLS configuration of each listener.
 #[derive(Clone)]
 pub struct ListenerConfigs {
-    /// For peers with a valid certificate.
+    /// The TLS configuration for peers with a valid certificate.
     pub main: Arc<ServerConfig>,
-    /// For certificate renewal and enrolment. If `None`, both are disabled.
+    /// The TLS configurations for certificate renewal and enrolment. If `None`, both listeners are disabled.
     pub desk: Option<IssuanceListenerConfigs>,
 }
 
@@ -183,7 +185,8 @@ struct Dispatcher {
     doors: ListenerConfigs,
     open: Arc<OpenConnections>,
     strangers: Arc<UnauthenticatedSlots>,
-    /// Limits the connections waiting for leader contact. Each holds a handshake slot, which members also need.
+    /// Limits the connections that wait for this member to contact a leader. Each waiting connection holds a handshake
+    /// slot, and other members need those slots to connect.
     waiting: Semaphore,
     main: mpsc::Sender<io::Result<Connection>>,
     hosts: mpsc::Sender<io::Result<Connection>>,
@@ -265,7 +268,7 @@ impl Exhaustion {
         }
         let length = EXHAUSTED_BACKOFF * (1 << self.number.min(BACKOFF_DOUBLINGS_MAX));
         self.number = self.number.saturating_add(1);
-        // Add jitter, so that members that ran out at the same time don't retry at the same time.
+        // Add jitter, so that members that ran out of file descriptors at the same time don't retry at the same time.
         let spread_ns = u64::try_from(length.as_nanos()).unwrap_or(u64::MAX).max(1);
         Some(length + Duration::from_nanos(clock.monotonic().nanos() % spread_ns))
     }
@@ -288,7 +291,8 @@ enum Arrival {
 }
 
 impl Dispatcher {
-    /// Runs one handshake. Delivery continues in a new task, which holds no handshake slot and can't be evicted.
+    /// Runs one TLS handshake. A new task then passes the connection to its listener's queue. That task holds no
+    /// handshake slot, so newer handshakes can't evict it.
     async fn handle_connection(self: Arc<Self>, stream: TcpStream, origin: Origin) {
         match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.run_handshake(stream, origin)).await {
             Ok(Ok(arrival)) => drop(tokio::spawn(async move { self.deliver(arrival).await })),
@@ -378,7 +382,7 @@ fn turned_away<T>(stream: TcpStream) -> io::Result<T> {
 /// Sends the TLS alert for a handshake that ends through no fault of the client, and closes the connection. The alert
 /// may be lost; the client then just sees a failed connection.
 fn send_refusal_alert(stream: TcpStream) {
-    // A new socket's send buffer has space for seven bytes, so the write need not wait.
+    // A new socket's send buffer has space for the seven-byte alert, so the write need not wait.
     let written = stream.into_std().and_then(|mut stream| stream.write_all(&USER_CANCELED_ALERT));
     if let Err(error) = written {
         tracing::debug!(%error, "a client was turned away without a word");

@@ -19,7 +19,7 @@ use crate::raft::{RaftStatus, Role};
 use crate::state::host_levels::HostLevels;
 use crate::state::placement::DepotConditions;
 
-/// The interval at which the agents' streams are read.
+/// The interval at which the status of the agents' streams is sampled for the failure detector.
 const AGENT_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The liveness of depots and agents, as this member sees it while it is the leader.
@@ -101,7 +101,8 @@ impl HostLiveness {
         }
     }
 
-    /// Records a depot's signal, and returns its assessment.
+    /// Passes a liveness signal from a depot to the failure detector, and returns the detector's assessment of that
+    /// depot.
     pub(super) fn record(&self, depot: DepotId, signal: Signal) -> Assessment {
         let (mut term, now) = self.term();
         term.depots.record(depot, signal, now);
@@ -152,7 +153,7 @@ impl HostLiveness {
         self.term().0.levels.clone()
     }
 
-    /// The depots' conditions. Empty if this member is not the leader.
+    /// The health and free space of the depots. Empty if this member is not the leader.
     pub(crate) fn depots(&self) -> DepotConditions {
         let (term, now) = self.term();
         if !term.is_leader {
@@ -162,13 +163,13 @@ impl HostLiveness {
         DepotConditions { heard, unheard: unheard(now), free_bytes }
     }
 
-    /// The assessment of an agent.
+    /// The failure detector's assessment of whether an agent is alive.
     pub(crate) fn agent(&self, agent: AgentId) -> Assessment {
         let (term, now) = self.term();
         term.agents.assess(agent, now)
     }
 
-    /// The depots and the agents, as the API reports them.
+    /// The liveness of the depots and of the agents, in that order, as API messages.
     pub(super) fn report(&self) -> (wire::DepotHealth, wire::DepotHealth) {
         let (term, now) = self.term();
         let row = |it: Assessment, free_bytes| wire::Liveness {
@@ -194,7 +195,7 @@ impl HostLiveness {
     }
 }
 
-/// The depots' conditions. Empty in a room, which has no failure detector.
+/// The health and free space of the depots. Empty in a room, which has no failure detector.
 pub(super) fn conditions(liveness: Option<&Arc<HostLiveness>>) -> DepotConditions {
     liveness.map(|it| it.depots()).unwrap_or_default()
 }

@@ -10,16 +10,16 @@
 //! member of a larger cluster is refused, because it could not become leader by itself.
 //!
 //! **Durability**: every acknowledged request survives a crash, so the member can simply be dropped. The state store is
-//! flushed only when `open` finds many entries to replay, because replaying a few is faster than a sync. Requests use
-//! the member's own session, whose sequence numbers continue from those in the state, so nothing is applied twice after
-//! a crash.
+//! flushed only when `open` finds many Raft log entries to replay, because replaying a few is faster than a sync.
+//! Requests use the member's own session, whose sequence numbers continue from those in the state, so nothing is
+//! applied twice after a crash.
 //!
 //! Cluster time advances only while the member is open. In a room that is opened briefly, durations therefore measure
 //! only the time spent working.
 //!
 //! **The audit log** is signed as in any cluster, with a key in the member's directory. The first requests after `open`
-//! are written to the log together with a checkpoint of all earlier events. The operators' API ([`service`]) signs the
-//! existing events before it starts. A signing failure does not block any request.
+//! are written to the Raft log together with an audit checkpoint of all earlier events. The operators' API
+//! ([`service`]) signs the existing events before it starts. A signing failure does not block any request.
 
 pub mod service;
 pub mod view;
@@ -43,9 +43,10 @@ use crate::raft::{RaftStatus, Role};
 use crate::state::cluster::session::{OUTCOMES_MAX, OpenSession, newest_outcome};
 use crate::state::{Actor, Answer, Command, Decision, Outcome, Refusal, Request, Rows, Sequence, Stamp, Unreadable};
 
-/// The number of replayed entries at which `open` flushes the state. Replaying this many takes a few milliseconds.
+/// The number of replayed Raft log entries at which `open` flushes the state. Replaying this many takes a few
+/// milliseconds.
 const UNFLUSHED_MAX: u64 = 64;
-/// Rows read per batch when the digest is recomputed.
+/// State rows read per batch when the state's digest is recomputed.
 const DIGEST_BATCH_ROWS: usize = 1_000;
 
 /// Why an operation on an in-process member failed.
@@ -60,7 +61,7 @@ pub enum LocalError {
     /// The member belongs to a cluster that has other members.
     #[error("this member can't become leader alone: its cluster has other members")]
     NotAlone,
-    /// The volume has too little space for the log. The request had no effect.
+    /// The volume has too little space for the Raft log. The request had no effect.
     #[error("the member is rejecting writes: its volume has too little space for the log")]
     NoSpace,
     /// The request is too large for a log entry. It had no effect.
@@ -97,7 +98,7 @@ pub struct LocalMember {
     actor: Actor,
     session: ClientSession,
     next: Sequence,
-    /// Signs the audit log once, with the first requests.
+    /// Signs one audit checkpoint, which is submitted with the first requests after `open`. `None` afterwards.
     signer: Option<CheckpointSigner>,
 }
 
@@ -175,7 +176,7 @@ impl LocalMember {
     }
 
     /// Commits and applies commands in order, with as few syncs as possible. The first rejection is returned as the
-    /// error; the commands before and after it have their own outcomes.
+    /// error; the commands before and after the rejected command may still have taken effect.
     pub fn submit_all(&mut self, commands: Vec<Command>) -> Result<Vec<Answer>, LocalError> {
         let most = usize::try_from(OUTCOMES_MAX).unwrap_or(usize::MAX);
         let mut answers = Vec::with_capacity(commands.len());
@@ -192,19 +193,21 @@ impl LocalMember {
         self.member.machine().rows()
     }
 
-    /// Cluster time of the newest entry, in milliseconds.
+    /// Cluster time of the newest applied Raft log entry, in milliseconds.
     pub const fn accrued_ms(&self) -> u64 {
         self.member.machine().stamp().accrued_ms
     }
 
-    /// Whether the digest of all rows matches the stored digest. Reads every row.
+    /// Whether the digest of all state rows matches the stored digest. Reads every row.
     pub fn is_digest_right(&self) -> Result<bool, LocalError> {
         Ok(self.rows().count_digest(DIGEST_BATCH_ROWS)? == self.rows().digest())
     }
 
-    /// Submits a batch of at most as many commands as a session remembers outcomes for.
+    /// Submits a batch of at most `OUTCOMES_MAX` commands, which is the number of outcomes that a client session
+    /// remembers.
     fn submit_batch(&mut self, commands: Vec<Command>) -> Result<Vec<Answer>, LocalError> {
-        // Tickets restart at zero, so answers left by an interrupted call would be mistaken for answers to this one.
+        // Tickets match answers to requests, and restart at zero in each batch. Discard any answers left by an
+        // interrupted call, which would be mistaken for answers to this batch.
         self.outbox.answers.clear();
         let acknowledged_below = self.next;
         let (signing, first) = (self.signing(), commands.len());
@@ -281,7 +284,7 @@ fn session_of(member: MemberId) -> ClientSession {
     ClientSession(id)
 }
 
-/// The ticket of the request at a position in a batch.
+/// The ticket that matches an answer to the request at index `number` of a batch.
 fn ticket(number: usize) -> Ticket {
     Ticket(number as u64)
 }

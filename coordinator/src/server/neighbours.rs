@@ -78,9 +78,11 @@ pub(super) struct LeaderLocator {
 }
 
 impl LeaderLocator {
-    /// The leader's address, if the leader is not in `known` and has been found. The search runs in its own task,
-    /// because unresponsive members make it slow. A found address is discarded once its member is in `known` or another
-    /// member is the leader. Otherwise the address could stay in use after its member has left the cluster.
+    /// Returns the leader's address, if `known` lacks the leader and a search among the other members has found it. The
+    /// search runs in its own task, because unresponsive members make it slow.
+    ///
+    /// The cached result is discarded once `known` lists the leader or the leader changes. Otherwise the address could
+    /// stay in use after that member has left the cluster.
     pub(super) async fn locate(
         &mut self,
         links: &Arc<Links>,

@@ -32,15 +32,16 @@ pub use self::ConnectionLifetime as Lasts;
 /// connections a few seconds after it is committed; the guarantee is 60 s.
 pub const SWEEP: Duration = Duration::from_secs(1);
 
-/// Maximum lifetime of a renewal connection. A renewal is one request, and takes less than half of this.
+/// Maximum lifetime of a renewal connection. A renewal is one request, and takes less than half of this time.
 const RENEWAL_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// Limits on one peer's concurrent connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ConnectionLimits {
-    /// Per certificate.
+    /// Maximum connections that use the same certificate.
     per_certificate: usize,
-    /// Per identity: twice as many, so that a renewed certificate can be used alongside the old one.
+    /// Maximum connections of one identity. Twice `per_certificate`, so that a renewed certificate can be used
+    /// alongside the old certificate.
     per_identity: usize,
 }
 
@@ -50,18 +51,20 @@ impl ConnectionLimits {
     }
 }
 
-/// Limits for renewals, which are single, occasional requests. They are counted separately, so that a peer's other
-/// connections can't block its renewal.
+/// Connection limits for certificate renewals, which are single, occasional requests. Renewal connections are counted
+/// separately, so that a peer's other connections can't block its renewal.
 const RENEWING: ConnectionLimits = ConnectionLimits::per_certificate(4);
-/// Limits for an agent or a depot. Each needs one connection, and a second until it notices that the first is dead.
+/// Connection limits for an agent or a depot. A host normally needs one connection, and two while a dead connection has
+/// not been noticed yet.
 const HOST: ConnectionLimits = ConnectionLimits::per_certificate(16);
 /// Limits for an operator, whose commands and watches each use their own connection.
 const OPERATOR: ConnectionLimits = ConnectionLimits::per_certificate(64);
-/// Limits for a member: its streams, plus one connection for each command that it forwards to the leader.
+/// Connection limits for a member: enough for its Raft streams, plus one connection for each command that it forwards
+/// to the leader.
 const MEMBER: ConnectionLimits = ConnectionLimits::per_certificate(2 * UNDER_WAY_MAX);
 
-/// The slot pool of an incoming connection. Members and operators use their own pools for renewals too, so no number of
-/// agents can block them.
+/// The pool of connection slots that an incoming connection uses. Members and operators use their own pools for
+/// certificate renewals too, so agents can't block those renewals.
 const fn kind(role: Role, lasts: ConnectionLifetime) -> Kind {
     match (role, lasts) {
         (Role::Coordinator, _) => Kind::Members,
@@ -87,22 +90,22 @@ pub(super) enum AdmissionError {
     /// The certificate has too many connections.
     #[error("the limit of {most} connections for this certificate is reached: retry when some have closed")]
     Certificate {
-        /// The limit.
+        /// The maximum number of connections per certificate.
         most: usize,
     },
     /// The identity has too many connections.
     #[error("the limit of {most} connections for this identity is reached: retry when some have closed")]
     Name {
-        /// The limit.
+        /// The maximum number of connections per identity.
         most: usize,
     },
-    /// The identity has used its share of a pool that is at least half full.
+    /// The pool of connection slots is at least half full, and this identity already holds its share of the slots.
     #[error(
         "this member is near its connection limit, and this identity has used its share of {most} \
          connections: try another member"
     )]
     Share {
-        /// The limit.
+        /// The number of connection slots in one identity's share.
         most: usize,
     },
     /// This member has no contact with a leader, so its deny-list may be stale.
@@ -111,13 +114,14 @@ pub(super) enum AdmissionError {
          retry later"
     )]
     CutOff,
-    /// A member's certificate is past the grace period, and not its most recent one.
+    /// A member's certificate expired longer ago than the grace period, and is not the newest certificate issued to
+    /// that member.
     #[error("this member certificate has expired, and was replaced or revoked")]
     Superseded,
-    /// All slots of the pool are in use.
+    /// All connection slots for this kind of peer are in use.
     #[error("all {most} connection slots of this member are in use: try another member, or retry later")]
     Full {
-        /// The limit.
+        /// The number of connection slots for this kind of peer.
         most: usize,
     },
 }
@@ -128,7 +132,7 @@ pub struct OpenConnections {
     denied: Arc<DenyWatch>,
     capacity: Capacity,
     grace: Duration,
-    /// `None` until the state has been read.
+    /// The members' most recent certificates; `None` until they have been read from the replicated state.
     member_certificates: Mutex<Option<MemberCertificates>>,
     is_cut_off: watch::Sender<bool>,
     open: Mutex<Open>,
@@ -188,7 +192,7 @@ impl Open {
     }
 }
 
-/// The keys under which an incoming connection is counted.
+/// Identifies the connection counters that an incoming connection has incremented.
 struct Counted {
     lasts: ConnectionLifetime,
     name: SpiffeId,
@@ -208,7 +212,8 @@ struct Entry {
 pub enum ConnectionLifetime {
     /// Until the peer's certificate expires, plus the grace period for a member.
     WhileCertified,
-    /// Briefly, even after expiry, so that the peer can renew its certificate.
+    /// The connection may stay open briefly, even if the peer's certificate has expired, so that the peer can renew the
+    /// certificate.
     InGrace,
 }
 
@@ -239,7 +244,8 @@ impl OpenConnections {
         Self { grace: grace.unwrap_or(self.grace), ..self }
     }
 
-    /// How long after its expiry a certificate is accepted from a member, and for a renewal.
+    /// How long an expired certificate is still accepted: on any connection from a member, and on a renewal connection
+    /// from any peer.
     pub(super) const fn grace(&self) -> Duration {
         self.grace
     }
@@ -260,7 +266,7 @@ impl OpenConnections {
         &self.capacity
     }
 
-    /// Whether a pool has a free slot. The slot is not reserved.
+    /// Whether a connection slot is free for this kind of peer. Does not reserve the slot.
     pub(super) fn has_room(&self, kind: Kind) -> bool {
         self.lock().taken.number(kind) < self.capacity.slots(kind)
     }
@@ -275,7 +281,8 @@ impl OpenConnections {
         &self.clock
     }
 
-    /// Sets whether this member has lost contact with the leader. If so, the next sweep keeps only members connected.
+    /// Sets whether this member has lost contact with the leader. Without contact, the next `sweep` disconnects all
+    /// peers except other members.
     pub(super) fn cut_off(&self, is_cut_off: bool) {
         match (self.is_cut_off.send_replace(is_cut_off), is_cut_off) {
             (false, true) => tracing::warn!("no contact with a leader: only members may connect or stay connected"),
@@ -303,7 +310,8 @@ impl OpenConnections {
         drop(tokio::time::timeout(time_max, in_contact).await);
     }
 
-    /// Registers an outgoing connection, so that sweeps can close it.
+    /// Registers an outgoing connection, so that `sweep` can close it if the peer is denied or the peer's certificate
+    /// expires.
     pub fn watch<S>(self: &Arc<Self>, stream: S, peer: PeerIdentity, lasts: ConnectionLifetime) -> Guarded<S> {
         self.place(self.lock(), peer, lasts, None).guard(stream)
     }
@@ -340,8 +348,9 @@ impl OpenConnections {
         Admitted { closed, place: Place { all: Arc::clone(self), number, counted } }
     }
 
-    /// Closes connections whose peer is denied, whose certificate has expired or whose time is up. Without leader
-    /// contact, also closes all but those of members. Returns the number closed.
+    /// Closes each connection whose peer is on the deny-list, whose certificate has expired or whose maximum lifetime
+    /// has passed. If this member has no contact with a leader, also disconnects all peers except other members.
+    /// Returns the number of connections closed.
     pub fn sweep(&self) -> usize {
         let (list, is_cut_off) = (self.denied.current(), self.is_cut_off());
         let (now, monotonic) = (self.clock.wall(), self.clock.monotonic());
@@ -387,10 +396,10 @@ impl Admitted {
     }
 }
 
-/// A connection that can be closed from outside.
+/// A connection that `OpenConnections` can close while another task is using it.
 pub type Guarded<S> = CancellableStream<S, Place>;
 
-/// A connection's slot in the registry, released when the connection is dropped.
+/// A connection's slot in `OpenConnections`, released when the connection is dropped.
 pub struct Place {
     all: Arc<OpenConnections>,
     number: u64,
@@ -479,7 +488,7 @@ mod tests {
         assert!(!open.has_room(Kind::Hosts));
         let refused = open.admit(peer(Role::Depot, 1, 1), ConnectionLifetime::WhileCertified).err();
         assert_eq!(refused, Some(AdmissionError::Full { most: slots }));
-        // An identity that has used its share is refused, and a new identity is accepted.
+        // An identity that has used its share of the connection slots is refused, and a new identity is accepted.
         drop(held.pop());
         let refused = open.admit(peer(Role::Agent, 0, 2), ConnectionLifetime::WhileCertified).err();
         assert_eq!(refused, Some(AdmissionError::Share { most: Kind::Hosts.per_identity_share() }));

@@ -4,7 +4,7 @@
 //! the peer is reported to Raft as unreachable. An outgoing connection must authenticate as the intended member, and an
 //! incoming message is accepted only if its sender matches the connection's identity.
 //!
-//! A proposal from another member is authorised here by that identity, and must be a housekeeping command. State
+//! A proposal from another member is authorised here by that identity, and must be a `Housekeeping` command. Raft
 //! snapshots are accepted only from the leader, one at a time, and are written on a separate thread.
 
 use std::collections::BTreeMap;
@@ -44,15 +44,15 @@ use crate::state::base::text::Subject;
 use crate::state::registry::members::is_shut_out;
 use crate::state::{Actor, Command, Decision, Outcome, Refusal, Request as StateRequest};
 
-/// Maximum envelopes queued per stream. Raft retransmits any that are dropped.
+/// Maximum messages queued for one other member. Further messages are dropped, and Raft retransmits them.
 const WAITING_MAX: usize = 4_096;
-/// Maximum bytes of envelopes queued per stream, including the one being sent.
+/// Maximum bytes of messages queued for one other member, including the message being sent.
 const WAITING_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Maximum message size: a batch of entries and its envelope.
+/// Maximum size of a message between members: a batch of Raft log entries and its `Envelope`.
 pub const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Snapshot bytes per message.
+/// The size of the chunks in which a Raft snapshot is sent.
 const PART_BYTES: usize = 256 * 1024;
-/// Maximum snapshot parts waiting to be written. At the limit, the sender's stream is blocked.
+/// Maximum received chunks of a Raft snapshot waiting to be written. At the limit, the sender's stream is blocked.
 const PARTS_WAITING_MAX: usize = 8;
 /// Delay before a broken stream is reconnected.
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
@@ -75,7 +75,7 @@ struct Link {
     bytes: Arc<Semaphore>,
 }
 
-/// A queued envelope, with the permit for its bytes.
+/// A queued message, with the permit that counts its size against the queue's byte limit.
 type Waiting = (Envelope, OwnedSemaphorePermit);
 
 impl Link {
@@ -88,7 +88,7 @@ impl Link {
 }
 
 impl Links {
-    /// Creates the set without any streams.
+    /// Creates a `Links` that has no streams to other members yet.
     pub fn new(me: MemberId, tls: Arc<ClientConfig>, disk: Arc<dyn Disk>, runtime: tokio::runtime::Handle) -> Self {
         Self {
             me,
@@ -102,7 +102,7 @@ impl Links {
         }
     }
 
-    /// Sets address overrides: each key is reached by connecting to its value.
+    /// Sets address overrides. `routes` maps a member's advertised address to the address to connect to instead.
     #[must_use]
     pub fn routed(self, routes: BTreeMap<String, String>) -> Self {
         Self { routes, ..self }
@@ -119,7 +119,7 @@ impl Links {
         drop(self.engine.set(engine));
     }
 
-    /// Sets the connection registry that closes streams to peers that are no longer authorised.
+    /// Sets the connection registry, which closes an outgoing stream once its peer is no longer authorised.
     pub fn watched_by(&self, open: Arc<OpenConnections>) {
         drop(self.open.set(open));
     }
@@ -145,7 +145,7 @@ impl Links {
         }
     }
 
-    /// Sends an envelope, or drops it.
+    /// Queues a message for another member. Drops the message if that member is unknown or its queue is full.
     pub fn send(&self, envelope: Envelope) {
         let Some(to) = MemberId::from_number(envelope.to) else { return };
         let out = self.out.lock().unwrap_or_else(PoisonError::into_inner);
@@ -156,7 +156,7 @@ impl Links {
         }
     }
 
-    /// Sends a snapshot, and reports the result to this member's engine.
+    /// Sends a Raft snapshot to another member, and reports the result to this member's engine.
     pub fn send_snapshot(&self, job: SnapshotJob) {
         let address = self.address_of(job.to);
         let (dialler, disk, engine) = (self.dialler(), Arc::clone(&self.disk), self.engine.get().cloned());
@@ -260,7 +260,7 @@ async fn stream(
     }
 }
 
-/// Why a snapshot was not sent.
+/// Why a Raft snapshot was not sent.
 #[derive(Debug, thiserror::Error)]
 enum TransferError {
     #[error("the member's address is not known")]
@@ -304,9 +304,10 @@ fn read_parts(disk: &dyn Disk, job: SnapshotJob, parts: &mpsc::Sender<SnapshotPa
 pub struct PeerService {
     engine: Engine,
     disk: Arc<dyn Disk>,
-    /// Keeps the member's directory locked while a snapshot is received into it.
+    /// Keeps the member's directory locked while a Raft snapshot is received into it.
     folder: FolderShares,
-    /// Allows one snapshot at a time, because the disk may lack space for two. The writer holds it until it finishes.
+    /// Allows one incoming Raft snapshot at a time, because the disk may lack space for two. The writer thread holds
+    /// this lock until it finishes.
     installing: Arc<tokio::sync::Mutex<()>>,
     snapshots_received: AtomicU64,
 }
@@ -350,9 +351,10 @@ impl Peers for PeerService {
         if envelope.from != from.number() {
             return Err(Status::permission_denied("the envelope names a different sender"));
         }
-        // Each received snapshot gets its own file name, because the previous one may not be installed yet.
+        // Each received Raft snapshot gets its own file name, because the previous one may not be installed yet.
         let number = self.snapshots_received.fetch_add(1, Ordering::Relaxed);
-        // The writer thread may outlive this request.
+        // Share the lock guard with the thread that writes the Raft snapshot, because that thread may outlive this
+        // request.
         let exclusive = Arc::new(exclusive);
         let (disk, held) = (Arc::clone(&self.disk), Arc::clone(&exclusive));
         let write = move |arriving| {
@@ -387,7 +389,8 @@ impl Peers for PeerService {
                 result: Some(outcome_reply(&Outcome::Rejected(Refusal::Forbidden))),
             }));
         };
-        // Ignore the request's own actor and decision: the actor comes from the connection, and is authorised here.
+        // Ignore the actor and the authorisation decision that the sender supplied. The actor is the connection's
+        // identity, and this member authorises it.
         let StateRequest { session, acknowledged_below, stamp, .. } = asked;
         let decision = Decision::default();
         let request = move |command| StateRequest { session, acknowledged_below, actor, decision, stamp, command };
@@ -408,8 +411,9 @@ impl Peers for PeerService {
 }
 
 impl PeerService {
-    /// Refuses a snapshot from a member that is not the leader. A leader sends one only to a member that has responded
-    /// to it, so even a new member knows the leader by then. The leader retries if an election intervened.
+    /// Refuses a Raft snapshot unless its sender is the leader. A leader sends a snapshot only after the recipient has
+    /// answered one of its messages, so even a new member knows the leader by then. If an election causes a wrong
+    /// refusal, the leader retries.
     async fn require_leader(&self, from: MemberId) -> Result<(), Status> {
         let standing = self.engine.inspect(Member::standing).await;
         match standing.map_err(|error| Status::unavailable(error.to_string()))?.leader {
@@ -442,8 +446,8 @@ impl PeerService {
     }
 }
 
-/// Passes a snapshot's bytes to the writer thread, and waits for its result. The thread always finishes, even if the
-/// stream breaks or this future is dropped.
+/// Passes a Raft snapshot's bytes to the writer thread, and waits for its result. The thread always finishes, even if
+/// the stream breaks or this future is dropped.
 async fn receive(
     write: impl FnOnce(mpsc::Receiver<SnapshotInput>) -> Result<Option<Staged>, StageError> + Send + 'static,
     parts: &mut Streaming<SnapshotPart>,
@@ -459,10 +463,10 @@ async fn receive(
     }
 }
 
-/// A message to the snapshot writer thread.
+/// A message to the thread that writes an incoming Raft snapshot.
 enum SnapshotInput {
     Bytes(Bytes),
-    /// The snapshot is complete.
+    /// All bytes of the Raft snapshot have arrived.
     End,
 }
 
@@ -480,7 +484,8 @@ async fn relay_parts(parts: &mut Streaming<SnapshotPart>, relay: mpsc::Sender<Sn
     Ok(())
 }
 
-/// Writes a snapshot's bytes, and stages it once they are complete. A failed or incomplete transfer leaves no files.
+/// Writes an incoming Raft snapshot to disk, and stages it for installation once all bytes have arrived. A failed or
+/// incomplete transfer leaves no files.
 fn write(
     disk: &Arc<dyn Disk>,
     share: FolderLock,
@@ -498,11 +503,11 @@ fn write(
     }
 }
 
-/// Why a snapshot was not received.
+/// Why a Raft snapshot was not received.
 enum ReceiveError {
     /// The stream failed or was malformed.
     Stream(Box<Status>),
-    /// The snapshot could not be staged.
+    /// The Raft snapshot could not be staged for installation.
     Refused(StageError),
 }
 
@@ -518,7 +523,8 @@ impl From<StageError> for ReceiveError {
     }
 }
 
-/// The status for the sender. A local disk error is not reported as the sender's fault.
+/// The gRPC status for the sender of a Raft snapshot that could not be staged. A local disk error is not reported as
+/// the sender's fault.
 fn stage_error_status(error: &StageError) -> Status {
     match error {
         StageError::Disk(_) | StageError::Store(_) => Status::unavailable(error.to_string()),
@@ -542,9 +548,9 @@ fn outcome_reply(outcome: &Outcome) -> Proposed {
     postcard::to_stdvec(outcome).map_or(Proposed::Unknown(true), |bytes| Proposed::Outcome(bytes.into()))
 }
 
-/// Refuses a caller that is known to have been removed from the cluster. An unknown caller may have joined in an entry
-/// that this member lacks, so it is accepted; Raft then accepts only the messages that it sends as a leader or
-/// candidate.
+/// Refuses a caller that is known to have been removed from the cluster. An unknown caller is accepted, because this
+/// member may still lack the Raft log entry that added the caller. Raft then accepts only the messages that the caller
+/// sends as a leader or candidate.
 async fn admit<T>(engine: &Engine, request: &Request<T>) -> Result<(), Status> {
     let subject = subject(request)?;
     let looked = engine.inspect(move |member| is_shut_out(member.machine().rows(), &subject)).await;

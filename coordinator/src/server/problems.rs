@@ -9,9 +9,9 @@ use strongroom_platform::tls::Role;
 
 pub(super) struct MemberProblems {
     volume: VolumeWatch,
-    /// The time that the member uses.
+    /// The clock that the member uses, which may be corrected from the other members' clocks.
     clock: Arc<dyn Clock>,
-    /// The machine's own clock, which differs once the other members have outvoted it.
+    /// The uncorrected system clock. It differs from `clock` once the member has adopted the time of the other members.
     machine: Arc<dyn Clock>,
 }
 

@@ -1,9 +1,11 @@
 //! The remedy for each refusal.
 //!
-//! Holds one sentence for each code with which a request is rejected, by the state machine or before it. A remedy names
-//! a concrete next step for the caller; vague advice such as "Ask for something else" is useless in an emergency.
+//! Holds one sentence for each code with which a request is rejected, by the state machine or by an earlier check. A
+//! remedy names a concrete next step for the caller; vague advice such as "Ask for something else" is useless in an
+//! emergency.
 
-/// The remedy for a code. A source-tree test checks that every code has one.
+/// The suggested next step for a refusal code. A test scans the source code to check that every refusal code has a
+/// remedy.
 pub(super) fn remedy(code: &str) -> &'static str {
     let known = REMEDIES.iter().find(|(known, _)| *known == code);
     known.map_or("Correct the cause that the message names, then retry the request.", |(_, remedy)| *remedy)

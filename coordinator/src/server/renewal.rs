@@ -1,9 +1,9 @@
 //! The gRPC service that renews certificates.
 //!
-//! Renewal is the only use of a certificate in its grace period. The new certificate names the connection's
-//! authenticated identity, never another that the request asks for. The deny-list is checked in the handshake, and
-//! again by every member when the new certificate is committed. A caller that was removed, or that renews too early or
-//! too often, is refused before anything is signed.
+//! An expired certificate that is still in its grace period can be used only for renewal. The new certificate names the
+//! connection's authenticated identity, never another that the request asks for. The deny-list is checked in the
+//! handshake, and again by every member when the new certificate is committed. A caller that was removed, or that
+//! renews too early or too often, is refused before anything is signed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +40,7 @@ impl RenewalService {
         Self { certifier, limit: RENEWAL_GRACE }
     }
 
-    /// Overrides the renewal limit for expired certificates.
+    /// Overrides how long after its expiry a certificate can still be renewed.
     pub(super) fn with_limit(self, limit: Duration) -> Self {
         Self { limit, ..self }
     }
@@ -63,8 +63,9 @@ impl RenewalService {
         self.certifier.certify(&checked, renews).await.map_err(|error| failure_of(&error))
     }
 
-    /// The certificate on which a renewal after the grace period is based. The caller must hold the most recently
-    /// certified key: either in its connection, or in its request if the reply to an earlier attempt was lost.
+    /// Checks a renewal that is requested after the grace period, and returns the serial of the certificate to renew.
+    /// The caller must hold the key of its newest certificate. It proves this with the connection's certificate, or
+    /// with the signing request if the reply to an earlier renewal was lost.
     async fn after_absence(
         &self,
         request: &CheckedRequest,
@@ -93,7 +94,8 @@ impl RenewalService {
         name.ok()?.ok()?.map(|name| name.to_string())
     }
 
-    /// Refuses a renewal that the cluster would reject, judging by local state, so that requests can't fill the log.
+    /// Checks a renewal against this member's local state, and refuses it if the cluster would. This keeps rejected
+    /// requests from filling the Raft log.
     async fn precheck(&self, id: &SpiffeId) -> Result<(), Failure> {
         let subject = Subject::new(&id.to_string()).map_err(|error| refused("malformed", &error.to_string()))?;
         let engine = self.certifier.forwarder().engine();
@@ -128,7 +130,7 @@ impl Renewal for RenewalService {
     }
 }
 
-/// The commands that give an identity a new certificate when its old one can no longer be renewed.
+/// The remedy text for a certificate that can no longer be renewed: the commands with which its holder enrols again.
 fn re_enrolment_remedy(role: Role, name: &str) -> String {
     match role {
         Role::Operator => format!(

@@ -29,7 +29,8 @@ pub(super) fn sessionless(command: Command, peer: &PeerIdentity) -> Result<Reque
     sessionless_as(command, &peer.id)
 }
 
-/// Builds a request without a session on behalf of an identity, which another host may have authenticated.
+/// Builds a sessionless request whose actor is `id`. That identity need not be the caller's: another host may have
+/// authenticated it.
 pub(super) fn sessionless_as(command: Command, id: &SpiffeId) -> Result<Request, Failure> {
     let subject = Subject::new(&id.to_string()).map_err(|error| rejected("malformed", &error.to_string()))?;
     Ok(Request { actor: Actor::Identity(subject), ..system_request(command) })

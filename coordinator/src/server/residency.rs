@@ -15,12 +15,12 @@ use crate::state::registry::agents::AgentState;
 use crate::state::registry::sources::SourceRow;
 use crate::state::{Rows, Unreadable, query, residency};
 
-/// A source's policy for a host at a site, as JSON; empty if there is none.
+/// A source's residency policy as JSON, to send to `host` at `site`. Empty if there is no policy to send.
 pub(super) fn policy_for(rows: &Rows, source: SourceId, host: Suspect, site: &Name) -> Result<Vec<u8>, Unreadable> {
     Ok(residency::update(rows, source, host, site)?.and_then(|it| serde_json::to_vec(&it).ok()).unwrap_or_default())
 }
 
-/// Decodes a host's report, provided that all members know the command that records it.
+/// Decodes a host's residency report. Fails unless all members support the command that records such reports.
 pub(super) async fn report_of<T: DeserializeOwned>(
     engine: &Engine,
     request: &SourceReport,
@@ -59,8 +59,8 @@ pub(super) fn summary(rows: &Rows, source: SourceId, row: &SourceRow) -> Result<
     Ok(summary)
 }
 
-/// Describes what a host's own residency check refuses. Returns `None` if the host refuses nothing, or is no longer
-/// involved with the source.
+/// Describes what a host refuses to do for a source because of the host's own residency check. Returns `None` if the
+/// host refuses nothing, or is no longer involved with the source.
 fn refusal(rows: &Rows, source: &SourceRow, host: Suspect, report: HostReport) -> Result<Option<String>, Unreadable> {
     let name = match host {
         Suspect::Agent(id) => query::agent(rows, &id)?

@@ -19,10 +19,11 @@ use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::retention;
 use crate::state::retention::pass::RetentionPass;
 
-/// Interval between checks whether a pass is due.
+/// Interval between checks whether a retention pass is due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The time of the newest entry. A stopped room writes no entries between commands, so it supplies its own clock.
+/// The current time for retention decisions, taken from the newest Raft log entry. A stopped room writes no log entries
+/// between commands, so its wall time comes from the clock `stopped_room` instead.
 pub(super) async fn now(engine: &Engine, stopped_room: Option<&Arc<dyn Clock>>) -> Result<Now, Failure> {
     let wall = stopped_room.map(|clock| clock.wall());
     let now = engine.inspect(move |member| {
@@ -32,7 +33,7 @@ pub(super) async fn now(engine: &Engine, stopped_room: Option<&Arc<dyn Clock>>) 
     now.await.map_err(engine_failure)?.map_err(|error| unreadable(&error))
 }
 
-/// Runs a pass every hour, or four times per trash period if that is more often, until the member stops.
+/// Applies retention every hour, or four times per trash period if that is more often, until the member stops.
 pub(super) async fn keep_applying(engine: Engine, clock: Arc<dyn Clock>) {
     let mut last = None;
     loop {

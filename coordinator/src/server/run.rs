@@ -67,7 +67,8 @@ pub use self::{IssuanceSettings as Desk, NetworkSettings as Extras};
 
 /// The HTTP/2 keepalive interval and timeout.
 const KEEP_ALIVE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(5));
-/// The same for agents and depots. There may be ten thousand, and their run reports reveal a failure sooner.
+/// The HTTP/2 keepalive interval and timeout for agents and depots. Both are long, because there may be ten thousand
+/// hosts, and their run reports reveal a failure sooner.
 const KEEP_ALIVE_HOSTS: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(10));
 /// Maximum concurrent requests on a host's connection.
 const HOST_STREAMS_MAX: u32 = 64;
@@ -106,18 +107,18 @@ pub struct Settings {
     pub known: BTreeMap<MemberId, String>,
 }
 
-/// Optional settings, for a member that serves more than its own process.
+/// Optional settings for a member that serves clients over the network.
 #[derive(Default)]
 pub struct NetworkSettings {
     /// The deny-list that this process's handshakes consult. The member keeps it up to date.
     pub denied: Arc<DenyWatch>,
     /// The settings for issuing certificates.
     pub desk: Option<IssuanceSettings>,
-    /// Address overrides: each key is reached by connecting to its value.
+    /// Address overrides: maps a member's advertised address to the address to connect to instead.
     pub routes: BTreeMap<String, String>,
-    /// The system clocks, if the member uses a time corrected by other members.
+    /// The uncorrected system clocks. Set only if the member's own clock is corrected from the other members' clocks.
     pub machine: Option<Arc<dyn Clock>>,
-    /// The grace period of members' certificates, if it is not the default.
+    /// How long a member's expired certificate is still accepted; `None` for the default.
     pub grace: Option<Duration>,
 }
 
@@ -155,7 +156,8 @@ pub struct Running {
     stop: watch::Sender<bool>,
 }
 
-/// Runs an open member, with further services for peers that have a valid certificate.
+/// Starts the server for an opened member. `services` builds additional gRPC services for peers that have a valid
+/// certificate.
 pub(crate) fn run_with_services(
     member: Member,
     settings: Settings,
@@ -166,7 +168,8 @@ pub(crate) fn run_with_services(
     let address = listener.local_addr().map_err(RunError::Listen)?;
     let (me, folder) = (member.identity().member, member.folder());
     let open = OpenConnections::new(Arc::clone(&clock), Arc::clone(&extras.denied)).with_grace(extras.grace);
-    // Entries committed while this process was down are unknown until it has contact with a leader.
+    // Accept only members until there is contact with a leader. Until then, this member lacks any Raft log entries,
+    // such as revocations, that were committed while it was down.
     let open = Arc::new(open.within(Capacity::of_this_process()).not_in_contact_yet());
     let links = Links::new(me, client, Arc::clone(&disk), tokio::runtime::Handle::current());
     let links = Arc::new(links.routed(extras.routes));
@@ -332,7 +335,7 @@ fn issuance_server() -> Server {
         .http2_keepalive_timeout(Some(KEEP_ALIVE.1))
 }
 
-/// The server for agents and depots. There are many, so each may use few of this member's resources.
+/// The server for agents and depots. Its per-connection limits are low, because a cluster may have many hosts.
 fn host_server() -> Server {
     Server::builder()
         .max_concurrent_streams(Some(HOST_STREAMS_MAX))
@@ -388,7 +391,7 @@ impl Running {
         &self.links
     }
 
-    /// The member's certifier, if it has an issuer.
+    /// The component that issues certificates; `None` if the member has no issuer.
     pub const fn certifier(&self) -> Option<&Arc<Certifier>> {
         self.certifier.as_ref()
     }
@@ -444,7 +447,7 @@ async fn refresh_addresses(engine: Engine, links: Arc<Links>, known: BTreeMap<Me
                 addresses.extend(found);
                 links.know(&addresses);
             }
-            // The member is overloaded, or can't read its rows at the moment. Keep the previous addresses.
+            // The member is overloaded, or can't read its state at the moment. Keep the previous addresses.
             Ok(None) | Err(EngineError::Overloaded) => {}
             Err(EngineError::Ended) => return,
         }

@@ -2,8 +2,8 @@
 //!
 //! Drives [`crate::scheduler`]: each iteration reads a bounded number of sources, validates backup policies off the
 //! member's thread, lets the scheduler decide, proposes its commands, and sends orders to agents. Every iteration
-//! begins with a read that a quorum confirms, so a deposed leader makes no decisions. No state outlives a leader term,
-//! but a delayed read or proposal does not discard the term's state.
+//! begins with a read that a quorum confirms, so a deposed leader makes no decisions. The scheduler's in-memory state
+//! is discarded when the leader term ends, but not when a read or proposal is merely delayed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,10 +38,11 @@ const ITERATION_INTERVAL: Duration = Duration::from_secs(1);
 const PAGES_MAX: usize = 4;
 /// Up to this number of sources, every iteration reads all of them.
 const FEW_SOURCES: usize = 64;
-/// With more sources, the interval between page reads is the duration of the last read times this factor, clamped to
-/// the bounds below.
+/// With more than `FEW_SOURCES` sources, the scheduler waits between reading pages of sources. The interval is the
+/// duration of the last read times this factor, clamped to `PAGE_INTERVAL_MIN..=PAGE_INTERVAL_MAX`.
 const PAGE_TIME_SHARE: u32 = 20;
-/// Less than [`ITERATION_INTERVAL`], so that every regular iteration on an idle member reads a page.
+/// The minimum interval between reading pages of sources. It is less than [`ITERATION_INTERVAL`], so that every regular
+/// iteration on an idle member reads a page.
 const PAGE_INTERVAL_MIN: Duration = Duration::from_millis(900);
 const PAGE_INTERVAL_MAX: Duration = Duration::from_secs(3);
 /// Maximum pages of touched sources (those marked to be read again) per iteration. A source with a new backup policy is
@@ -58,10 +59,10 @@ pub struct SchedulerLoop {
     zones: TimeZoneDatabase,
     caps: Caps,
     terms: Arc<TermsCache>,
-    /// The versions of the backup policies that are invalid with this host's time zone data, by source.
+    /// The sources whose backup policy is invalid with this host's time zone data, each with that policy's version.
     unplannable: BTreeMap<SourceId, u32>,
     leader_term: Option<LeaderTerm>,
-    /// When the next page of sources is due.
+    /// When the scheduler should read the next page of sources from the state.
     next_page: MonotonicTime,
     outlook: watch::Sender<Arc<Outlook>>,
     forecast: watch::Sender<Arc<Forecast>>,
@@ -144,7 +145,8 @@ impl SchedulerLoop {
         match self.take().await {
             Ok(()) => true,
             Err(Skipped::NotNow) => {
-                // A delay loses nothing: the state is discarded only when the term or the leader changes.
+                // Keep the scheduler's state if the iteration was only delayed. The state is discarded only when the
+                // Raft term or the leader changes.
                 if self.engine.standing().role != Role::Leader {
                     self.leader_term = None;
                     self.forecast.send_if_modified(|forecast| {
@@ -179,7 +181,8 @@ impl SchedulerLoop {
     }
 
     async fn plan_and_propose(&mut self, leader_term: &mut LeaderTerm) -> Result<(), Skipped> {
-        // Read the agents' status before the rows, so that a run that ends in between still counts as the agent's.
+        // Read the agents' status before the replicated state. If a run ends between the two reads, its agent then
+        // still appears to be running it, rather than to have lost it.
         let (attendance, touched) = self.links.look(self.clock.monotonic());
         for source in touched {
             leader_term.scheduler.roll.touch(source);
@@ -204,7 +207,7 @@ impl SchedulerLoop {
     }
 
     async fn begin(&self, term: Term) -> Result<LeaderTerm, Skipped> {
-        // After a linearisable read in this term, the rows include everything committed in earlier terms.
+        // After a linearisable read in this Raft term, the local state includes everything committed in earlier terms.
         self.read(|_| Ok(())).await?;
         let (cluster, stamp) =
             self.engine.inspect(|member| (member.identity().cluster, member.machine().stamp())).await?;
@@ -214,9 +217,11 @@ impl SchedulerLoop {
         Ok(LeaderTerm { term, scheduler: Scheduler::new(cluster, now), time })
     }
 
-    /// Reads the next pages and the touched sources, and validates new backup policies.
+    /// Reads the next pages of sources, and the sources that are marked to be read again. Validates any new backup
+    /// policies.
     async fn refresh(&mut self, scheduler: &mut Scheduler) -> Result<(), Skipped> {
-        // Each finished run triggers an iteration. With many sources, that iteration reads only the touched ones.
+        // Each finished run triggers an iteration. With many sources, that iteration reads only the sources that are
+        // marked to be read again.
         let (now, roll) = (self.clock.monotonic(), &scheduler.roll);
         let is_due = now >= self.next_page || !roll.is_whole() || roll.sources().nth(FEW_SOURCES).is_none();
         let pages = if is_due { PAGES_MAX } else { 0 };
@@ -254,7 +259,8 @@ impl SchedulerLoop {
         Ok(())
     }
 
-    /// Validates new backup policies and caches their terms. Sources that can't be planned on this host are skipped.
+    /// Validates new backup policies and caches their scheduling parameters. Sources that can't be planned on this host
+    /// are skipped.
     async fn validate_policies(
         &mut self,
         scheduler: &mut Scheduler,
@@ -265,7 +271,8 @@ impl SchedulerLoop {
         for it in &unplannable {
             scheduler.roll.leave_alone(it);
         }
-        // Keep the source stale until its policy is validated, so that none of its runs is cancelled meanwhile.
+        // Keep each source marked as stale until its new backup policy is validated, so that the scheduler cancels none
+        // of the source's runs meanwhile.
         for it in &new {
             scheduler.roll.touch(it.source);
         }
@@ -290,7 +297,8 @@ impl SchedulerLoop {
         Ok(())
     }
 
-    /// Proposes commands, and marks their sources to be read again. Their outcomes then show in the rows.
+    /// Proposes commands, and marks their sources to be read again. The scheduler learns the commands' outcomes from
+    /// that next read of the state.
     async fn propose(&self, scheduler: &mut Scheduler, commands: Vec<(SourceId, Command)>) {
         let mut asked = JoinSet::new();
         for (source, command) in commands {
@@ -309,7 +317,7 @@ impl SchedulerLoop {
         &self,
         look: impl FnOnce(&Rows) -> Result<T, Unreadable> + Send + 'static,
     ) -> Result<T, Skipped> {
-        // The member stops by itself on a row that it can't read.
+        // An unreadable state row only skips this iteration, because the member stops by itself in that case.
         self.engine.read(look).await?.map_err(|_| Skipped::NotNow)?.map_err(|_| Skipped::NotNow)
     }
 }

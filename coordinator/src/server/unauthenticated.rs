@@ -9,9 +9,9 @@ use strongroom_platform::transport::Origin;
 
 /// Maximum concurrent unauthenticated connections. Each makes two requests, and lasts a minute at most.
 const CONNECTIONS_MAX: usize = 32;
-/// Maximum per source address: enough for several hosts of a site that are set up together.
+/// Maximum unauthenticated connections per IP address: enough for several hosts of a site that are set up together.
 const PER_ORIGIN_MAX: usize = 8;
-/// Slots reserved for addresses that have no connection yet.
+/// Number of unauthenticated connection slots reserved for IP addresses that have no connection yet.
 const RESERVED_FOR_NEW_ORIGINS: usize = 8;
 
 const _: () = assert!(PER_ORIGIN_MAX + RESERVED_FOR_NEW_ORIGINS <= CONNECTIONS_MAX);

@@ -18,7 +18,7 @@ use super::registry::agents::{AgentState, Agents};
 use super::registry::sources::{RetiredSources, Sources};
 use super::retention::erasure;
 
-/// Maximum number of sources in one log entry.
+/// Maximum number of sources that one `ConfirmTask` command may list.
 const CONFIRMED_MAX: usize = 64;
 
 tables! {
@@ -44,7 +44,7 @@ pub enum CompletedTask {
     Switch {
         /// The sources' key domain.
         domain: DomainId,
-        /// The epoch.
+        /// The key epoch to which the agent has switched.
         epoch: EpochNumber,
         /// The sources.
         sources: Vec<SourceId>,
@@ -117,7 +117,8 @@ fn task(rows: &Rows, source: SourceId, domain: DomainId, agent: AgentId) -> Resu
     }))
 }
 
-/// An erasure must be confirmed by the source's last agent and, if the source was moved, by the previous agent.
+/// The erasures of sources that agents have yet to confirm. The source's last agent must confirm, and so must the
+/// previous agent if the source was moved.
 fn pending_erasures(rows: &Rows) -> Result<Vec<PendingTask>, Unreadable> {
     let mut pending = Vec::new();
     for (source, row) in all::<RetiredSources>(rows)? {
@@ -145,7 +146,8 @@ pub fn pending(rows: &Rows) -> Result<PendingAgents, Unreadable> {
     Ok(PendingAgents { switches, erasures: pending_erasures(rows)? })
 }
 
-/// Compares an agent's sources with the state. Returns its remaining tasks, and the completed tasks to record.
+/// Compares what an agent reports about its local sources with the replicated state. Returns the tasks (key epoch
+/// switches and erasures) that the agent must still do, and the completed tasks to record.
 pub fn compare(
     rows: &Rows,
     agent: AgentId,

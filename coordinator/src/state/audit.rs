@@ -2,7 +2,8 @@
 //!
 //! The state holds the events, the Merkle tree's frontier, and the hashes for proofs, so the root is a function of the
 //! Raft log and reveals members that diverge. [`strongroom_core::audit`] defines events and the tree. Events are never
-//! changed or removed. Nothing is signed here, because a signature is not a function of the log.
+//! changed or removed. Nothing is signed here, because members could not all compute the same signature from the Raft
+//! log.
 
 pub mod attachments;
 pub mod disclosures;
@@ -30,9 +31,11 @@ use crate::state::base::tables::tables;
 tables! {
     /// The canonical bytes of each event, by its index in the audit log.
     AuditEvents = AUDIT_EVENTS: LeafIndex => Vec<u8>;
-    /// The tree's frontier, encoded.
+    /// The encoded frontier of the audit log's Merkle tree: the subtree hashes that are needed to append an event and
+    /// compute the root.
     AuditFrontier = AUDIT_FRONTIER: () => Vec<u8>;
-    /// The inner tree hashes that are final: one for each full subtree of 256, 256² … events.
+    /// The inner hashes of the audit log's Merkle tree that can no longer change: one for each full subtree of 256,
+    /// 256² … events.
     AuditTiles = AUDIT_TILES: TileCoordinate => TreeHash;
 }
 
@@ -43,7 +46,8 @@ pub(crate) struct EventMetadata {
     pub(in crate::state) decision: Decision,
 }
 
-/// Converts any text to an event's object: printable ASCII, truncated to the limit.
+/// Makes any text valid as the `object` field of an audit event: printable ASCII, truncated to the field's length
+/// limit.
 pub(crate) fn printable(text: &str) -> String {
     strongroom_residency::events::bounded(text.replace(|c: char| c != ' ' && !c.is_ascii_graphic(), "?"))
 }
@@ -60,7 +64,7 @@ pub(crate) fn append(
     append_as(cx, actor, around, action, object, outcome)
 }
 
-/// Appends an event with the given actor, who need not be the sender of this entry.
+/// Appends an audit event attributed to `actor`, who need not be the sender of the command being applied.
 fn append_as(
     cx: &mut Context<'_>,
     actor: &Actor,
@@ -108,7 +112,7 @@ fn event(
     })
 }
 
-/// The decision as recorded in an event. No policy is evaluated for the system actor.
+/// The authorisation decision as recorded in an audit event. No access policy is evaluated for the system actor.
 const fn decision(actor: &Actor, verdict: Verdict) -> core_audit::Decision {
     match (actor, verdict) {
         (Actor::System, _) => core_audit::Decision::System,
@@ -122,12 +126,12 @@ fn decoded(row: Option<Vec<u8>>) -> Result<Frontier, Unreadable> {
     Frontier::decode(&bytes).map_err(|_| Unreadable::Malformed { table: tables::AUDIT_FRONTIER })
 }
 
-/// The frontier as of the last entry.
+/// The frontier of the audit log's Merkle tree, as of the last applied Raft log entry.
 pub fn frontier(rows: &Rows) -> Result<Frontier, Unreadable> {
     decoded(rows.get::<AuditFrontier>(&())?)
 }
 
-/// The number of events and their root as of the last entry, which is what a checkpoint signs.
+/// The audit log's size and Merkle root, as of the last applied Raft log entry. An audit checkpoint signs these values.
 pub fn head(rows: &Rows) -> Result<TreeHead, Unreadable> {
     Ok(frontier(rows)?.head())
 }

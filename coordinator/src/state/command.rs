@@ -54,7 +54,7 @@ use crate::state::schedule::runs::commands::{FinishRun, QueueRun, ReportRun, Set
 use crate::state::schedule::source_lifecycle::{ChangeSource, RetireSource};
 use crate::state::schedule::source_move::MoveSource;
 
-/// The policy action of a command that is not audited.
+/// The action name that the access policy evaluates for a command without an audit event.
 const fn unprivileged(command: &Command) -> &'static str {
     match command {
         Command::OpenSession(_) => "session.open",
@@ -69,7 +69,8 @@ const fn unprivileged(command: &Command) -> &'static str {
     }
 }
 
-/// The policy action of a command that shares it with other commands, or whose audit events use several actions.
+/// The action name that the access policy evaluates, where it can't be taken from the command's audit event. Such a
+/// command either shares a permission with other commands, or has several audit actions.
 const fn grouped(command: &Command) -> Option<&'static str> {
     Some(match command {
         Command::RecordDisclosure(RecordDisclosure { kind: DisclosureKind::Reveal, .. }) => "secret.reveal",
@@ -104,7 +105,8 @@ const fn grouped(command: &Command) -> Option<&'static str> {
         Command::ChangeKeys(_) => "key.change",
         Command::ConfirmTask(_) => "agent.report",
         Command::ChangeAccess(ChangeAccess(Access::EnrolTotp { .. } | Access::VerifyTotp(_))) => "totp.verify",
-        // Permission to withdraw a request includes permission to make one.
+        // Filing or explaining an approval request needs the same permission as withdrawing a request:
+        // `approval.reject`.
         Command::ChangeAccess(ChangeAccess(Access::Request(_) | Access::Explain(..))) => "approval.reject",
         Command::ChangeAccess(ChangeAccess(Access::Link { .. })) => "operator.change",
         _ => return None,
@@ -122,7 +124,7 @@ macro_rules! commands {
                 match self { $(Self::$name(command) => command,)* }
             }
 
-            /// The action that policies evaluate, as `noun.verb`. For most commands it is also the audit action.
+            /// The action that access policies evaluate, as `noun.verb`. For most commands it is also the audit action.
             pub fn action(&self) -> &'static str {
                 let audited = || self.effect().audited().map(|audited| audited.action);
                 grouped(self).or_else(audited).unwrap_or_else(|| unprivileged(self))
@@ -170,11 +172,11 @@ commands! {
     MintToken,
     /// Revokes a join token.
     RevokeToken,
-    /// Spends a join token and registers its bearer.
+    /// Marks a join token as used, and registers the host or operator that presented it.
     SpendToken,
     /// Records an issued certificate.
     IssueCertificate,
-    /// Denies a certificate or an identity.
+    /// Adds a certificate or an identity to the deny-list.
     Deny,
     /// Moves a depot from one state to another.
     SetDepotState,
@@ -236,7 +238,7 @@ commands! {
     AskChange,
     /// Records who requested a leadership transfer.
     HandOver,
-    /// Sets the commit rule.
+    /// Sets whether committing a Raft log entry needs members in two regions.
     SetCommitRule,
     /// Sets the preferred leader regions.
     PreferRegions,
@@ -264,17 +266,18 @@ commands! {
     SetTrashPeriod,
     /// Records what a depot has deleted.
     ReportCollection,
-    /// Stops counting a depot's surplus copies.
+    /// Removes from the catalog a depot's copies that the backup policy does not need.
     ReleaseCopies,
     /// Sets a residency default, locks a policy, or records a restore into another environment.
     ChangeResidency,
     /// Records what a depot stores of a source.
     ReportInventory,
-    /// Records the result of a host's own check of a policy.
+    /// Records the result of an agent's or depot's own check of a source's residency policy.
     ReportPolicy,
     /// Gives an operator roles together with their scope.
     GrantRoles,
-    /// Changes the settings of access control, decides on a request, or verifies a one-time password.
+    /// Changes the settings of access control, approves or rejects an approval request, or verifies a one-time
+    /// password.
     ChangeAccess,
     /// Publishes a signed keyring, or stores endorsements.
     ChangeKeys,
@@ -290,7 +293,7 @@ commands! {
     RequestCheck,
     /// Records the deadline of a scheduled drill.
     ExpectDrill,
-    /// Turns guards on or off.
+    /// Turns guards (safety checks that earlier releases lacked) on or off.
     SetGuards,
     /// Records how a snapshot compares with the one before it.
     ReportComparison,
@@ -298,15 +301,15 @@ commands! {
     AcceptSnapshot,
     /// Makes backups check the result of a restore.
     WatchRestore,
-    /// Restores a source's findings to a room's rebuilt coordinator.
+    /// Imports a source's findings about suspect snapshots into a room's rebuilt coordinator.
     ImportFindings,
-    /// Continues a recovered source after collected snapshots that left no manifest.
+    /// Skips collected snapshots whose manifests were deleted, while a source's catalog is recovered from depots.
     SkipCollected,
     /// Records a restore to a point in the journal.
     ReportPointRestore,
     /// Adds or withdraws the erasure of a record.
     ChangeErasure,
-    /// Restores an erasure from a depot.
+    /// Copies an entry of a source's list of erased records from a depot to a recovered coordinator.
     ImportErasure,
     /// Records an export, a bundle, revealed secrets, or the details of a restore.
     RecordDisclosure,
@@ -315,8 +318,8 @@ commands! {
 }
 
 impl Command {
-    /// The feature level that must be enabled before this command is proposed. Every command that is appended to the
-    /// list, and every new policy field, needs an entry here.
+    /// The feature level that must be enabled before this command is proposed. Every command that is added to
+    /// `Command`, and every new backup policy field, needs an entry here.
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::RegisterSource(RegisterSource { contract, .. }) | Self::SetContract(SetContract { contract, .. }) => {
@@ -327,8 +330,8 @@ impl Command {
             Self::ChangeRetention(_) | Self::SetTrashPeriod(_) | Self::ReportCollection(_) | Self::ReleaseCopies(_) => {
                 FeatureLevel::RETENTION
             }
-            // `Activate` is sent for each new source. It requires this level so that the results of the source's runs
-            // are recorded from the start.
+            // `Activate` is sent for each new source. It requires the feature level `DRILLS` so that the results of the
+            // source's runs are recorded from the start.
             Self::ChangeResidency(ChangeResidency(Change::Activate))
             | Self::ReportDrill(_)
             | Self::ReviewRestore(_) => FeatureLevel::DRILLS,

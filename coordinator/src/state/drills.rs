@@ -57,7 +57,7 @@ pub struct ExpectDrill {
     pub source: SourceId,
     /// The drill's name.
     pub name: Name,
-    /// `None` if the drill is no longer scheduled.
+    /// The time by which the drill's next result is due; `None` if the drill is no longer scheduled.
     pub deadline: Option<WallTime>,
 }
 
@@ -78,7 +78,8 @@ impl Effect for ExpectDrill {
     }
 }
 
-/// Stores a result. At the limit, the oldest result that passed is dropped before any failure.
+/// Stores a drill's newest result. If `DRILLS_MAX` other results are stored, evicts the oldest successful result, or
+/// the oldest result if all drills failed.
 fn replace(rows: &mut Vec<DrillRow>, new: DrillRow) {
     rows.retain(|row| row.report.name != new.report.name);
     if rows.len() >= DRILLS_MAX {

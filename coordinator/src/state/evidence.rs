@@ -27,14 +27,16 @@ tables! {
     AuditedNames = AUDITED_NAMES: Subject => Name;
 }
 
-/// Data that is read before a command is applied, because the command may remove it.
+/// Names and a backup policy to copy into the audit log. They are read before a command is applied, because the command
+/// may remove them.
 pub(crate) struct PendingEvidence {
     names: Vec<(Subject, Name)>,
     policy: Option<BackupPolicyDocument>,
 }
 
 impl PendingEvidence {
-    /// Returns `None` below the feature level of these events.
+    /// Reads the names and the backup policy that the audit log must preserve for `command`. Returns `None` until
+    /// `FeatureLevel::GOVERNANCE` is enabled.
     pub(crate) fn read(cx: &Context<'_>, command: &Command) -> Result<Option<Self>, Fault> {
         if !cx.has_level(FeatureLevel::GOVERNANCE)? {
             return Ok(None);
@@ -59,7 +61,8 @@ impl PendingEvidence {
         Ok(Some(Self { names, policy }))
     }
 
-    /// Adds the events of a command that has succeeded.
+    /// After `command` has succeeded, adds the audit events that preserve names, roles, policy changes and catalog
+    /// state for reports.
     pub(crate) fn record(self, cx: &mut Context<'_>, command: &Command) -> Result<(), Fault> {
         for (subject, name) in self.names {
             if cx.change.get::<AuditedNames>(&subject)?.as_ref() != Some(&name) {

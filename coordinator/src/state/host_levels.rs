@@ -16,20 +16,21 @@ const LEVEL: FeatureLevel = FeatureLevel::COMPACT_HISTORY;
 /// The feature levels that hosts are known to support. They are not part of the replicated state.
 #[derive(Clone, Debug, Default)]
 pub struct HostLevels {
-    /// The level of each depot.
+    /// The feature level that each depot supports.
     pub depots: BTreeMap<DepotId, FeatureLevel>,
-    /// The level of each agent.
+    /// The feature level that each agent supports.
     pub agents: BTreeMap<AgentId, FeatureLevel>,
 }
 
 impl HostLevels {
-    /// A host that runs an older release, as `depot NAME` or `agent NAME`. Until the level is enabled, a host whose
-    /// release is unknown counts as older.
+    /// Names one host that does not support `FeatureLevel::COMPACT_HISTORY`, as `depot NAME` or `agent NAME`. Until
+    /// that level is enabled, a host whose level is unknown counts as not supporting it.
     pub fn outdated_host(&self, rows: &Rows) -> Result<Option<String>, Unreadable> {
         Ok(self.outdated_hosts(rows, enabled(rows)?)?.into_iter().next())
     }
 
-    /// All hosts that run an older release. A host whose release is unknown is taken to support the level `assumed`.
+    /// All hosts that don't support `FeatureLevel::COMPACT_HISTORY`. A host whose feature level is unknown is taken to
+    /// support `assumed`.
     pub fn outdated_hosts(&self, rows: &Rows, assumed: FeatureLevel) -> Result<Vec<String>, Unreadable> {
         let mut hosts = Vec::new();
         let is_outdated = |level: Option<&FeatureLevel>| level.copied().unwrap_or(assumed) < LEVEL;

@@ -1,6 +1,7 @@
 //! The signed keyring of each key domain, which depots fetch and apply to the keyrings that they store.
 //!
-//! It contains public keys and wrapped private keys only. The proposer has checked that its sender holds a key.
+//! A signed keyring contains only public keys and wrapped private keys. Before the leader proposes a keyring change, it
+//! checks that the sender holds a key.
 
 use serde::{Deserialize, Serialize};
 use strongroom_access::messages::{KeyChange, KeyReport, KeySet, KeyUpdate};
@@ -20,13 +21,13 @@ use super::registry::depots::Depots;
 use super::registry::settings::wake_depots;
 
 tables! {
-    /// The newest revision of each key domain that has a signed keyring.
+    /// The newest revision of the signed keyring, for each key domain that has one.
     KeySets = KEY_SETS: DomainId => KeySet;
     /// The endorsed signing keys of each source.
     Endorsements = ENDORSEMENTS: SourceId => Vec<Endorsement>;
 }
 
-/// A key holder's request.
+/// Applies a keyring change that the holder of a recovery key has requested.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeKeys(pub KeyChange);
 
@@ -48,7 +49,7 @@ pub(crate) fn stored(cx: &Context<'_>, domain: DomainId) -> Result<Option<Keyrin
     Ok(cx.change.get::<KeySets>(&domain)?.and_then(|set| Keyring::from_json(set.keyring.as_bytes()).ok()))
 }
 
-/// The keys of one keyring that another lacks.
+/// The keys that the keyring `one` has and `other` lacks.
 pub(crate) fn keys_only_in(one: &Keyring, other: Option<&Keyring>) -> Vec<KeyInfo> {
     let others = other.map(Keyring::keys).unwrap_or_default();
     one.keys().into_iter().filter(|key| !others.iter().any(|it| it.is_same(key))).collect()
@@ -100,12 +101,12 @@ fn publish(cx: &mut Context<'_>, document: &str) -> Result<(), Fault> {
     wake_depots(cx)
 }
 
-/// Records that a depot has applied a revision.
+/// Records that a depot has applied a revision of a key domain's keyring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportKeys {
     /// The depot.
     pub depot: DepotId,
-    /// Its report.
+    /// The depot's report on the keyring revision.
     pub report: KeyReport,
 }
 
@@ -131,12 +132,13 @@ impl Effect for ReportKeys {
     }
 }
 
-/// The newest revision of each key domain.
+/// The newest keyring revision of each key domain.
 pub fn sets(rows: &Rows) -> Result<Vec<KeySet>, Unreadable> {
     Ok(rows.list::<KeySets>(&[], None, PAGE_ROWS_MAX)?.into_iter().map(|(_, set)| set).collect())
 }
 
-/// The update for a source's keyring, unless its domain has no signed keyring or the depot `unless_at` has applied it.
+/// The update for a source's keyring. Returns `None` if the key domain has no signed keyring, or if the depot
+/// `unless_at` has already applied the newest revision.
 pub fn update(
     rows: &Rows,
     source: SourceId,

@@ -7,9 +7,10 @@
 //!                              effect ─► store outcome · audit ─► sweep ─► commit
 //! ```
 //!
-//! It also maintains the metadata (`StateMetadata`) that is flushed with the rows: log position, digest, configuration and
-//! timestamp. The content of an entry never makes it fail. An unreadable row does, and the machine must then be
-//! discarded: its memory may hold a partly applied entry, although the base is unchanged.
+//! The state machine also maintains the metadata (`StateMetadata`) that is flushed with the rows: log position, digest,
+//! configuration and timestamp. The content of an entry never makes the machine fail. An unreadable state row does, and
+//! the machine must then be discarded: its memory may hold a partly applied entry, although the store of flushed rows
+//! (`Base`) is unchanged.
 
 mod preview;
 
@@ -51,7 +52,7 @@ tables! {
     Meta = META: () => StateMetadata;
 }
 
-/// The metadata that is written with each flush. Its digest covers all other rows.
+/// The metadata row that is written whenever the state is flushed. Its `digest` field covers all other state rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Notes")]
 pub struct StateMetadata {
@@ -61,16 +62,16 @@ pub struct StateMetadata {
     stamp: Stamp,
 }
 
-/// The changes to flush to the base in one transaction.
+/// The in-memory changes to flush to the state store (`Base`) in one transaction.
 #[derive(Clone, Debug)]
 pub struct Frozen {
     /// All changed rows, including the state machine's metadata.
     pub layer: Arc<Layer>,
-    /// The last entry whose changes are included.
+    /// The last Raft log entry whose changes are included.
     pub position: Position,
-    /// The digest after that entry.
+    /// The digest of the state after the log entry at `position`.
     pub digest: StateDigest,
-    /// The configuration after that entry.
+    /// The Raft configuration after the log entry at `position`.
     pub configuration: Configuration,
 }
 
@@ -83,7 +84,8 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Opens the state machine as of the base's last flush. An empty base is the state before the first entry.
+    /// Opens the state machine as of the last flush to the store `base`. An empty store yields the state before the
+    /// first Raft log entry.
     pub fn open(base: Arc<dyn Base>) -> Result<Self, Unreadable> {
         let unread = Rows::over(Arc::clone(&base), StateDigest::default());
         let notes = unread.get::<Meta>(&())?.unwrap_or_default();
@@ -91,7 +93,8 @@ impl Machine {
         Ok(Self { rows: Rows::over(base, digest), position, configuration, stamp })
     }
 
-    /// Writes the initial rows of a new member's base: the metadata of a machine at `position`, before any command.
+    /// Writes the initial rows of a new member's state store. They hold only the metadata of a state machine that is at
+    /// `position` and has applied no command.
     pub fn found(rows: &mut Layer, position: Position, configuration: &Configuration) -> Result<(), Unreadable> {
         let notes = StateMetadata { position, configuration: configuration.clone(), ..StateMetadata::default() };
         let mut found = Rows::over(Arc::new(MemoryBase::default()), StateDigest::default());
@@ -102,7 +105,7 @@ impl Machine {
         Ok(())
     }
 
-    /// The last entry applied.
+    /// The position of the last Raft log entry that was applied.
     pub const fn position(&self) -> Position {
         self.position
     }
@@ -112,22 +115,22 @@ impl Machine {
         self.rows.digest()
     }
 
-    /// The configuration last applied.
+    /// The Raft configuration that was applied last.
     pub const fn configuration(&self) -> &Configuration {
         &self.configuration
     }
 
-    /// The stamp of the last entry.
+    /// The timestamp (cluster time and wall clock) of the last applied log entry.
     pub const fn stamp(&self) -> Stamp {
         self.stamp
     }
 
-    /// The rows, for queries.
+    /// The rows of the state's tables, for read-only queries.
     pub const fn rows(&self) -> &Rows {
         &self.rows
     }
 
-    /// Number of rows changed since the last freeze.
+    /// Number of state rows changed since `freeze` last set the changes aside for flushing.
     pub fn changed_rows(&self) -> usize {
         self.rows.changed()
     }
@@ -143,8 +146,8 @@ impl Machine {
         Ok(outcome)
     }
 
-    /// Applies a committed configuration change, after the request that it carries, if any. The configuration changes
-    /// even if the request is rejected.
+    /// Applies a committed change of the Raft configuration. If `context` holds a request, that request is applied
+    /// first. The configuration changes even if the request is rejected.
     pub fn apply_configuration(
         &mut self,
         at: Position,
@@ -166,7 +169,7 @@ impl Machine {
         Ok(outcome)
     }
 
-    /// Returns the outcome that these bytes would have as the next entry, without changing the state.
+    /// Returns the outcome that an encoded request would have as the next log entry, without changing the state.
     pub fn foresee(&mut self, bytes: &[u8]) -> Result<Outcome, Unreadable> {
         let (request, digest) = match Request::decode(bytes) {
             Ok(decoded) => decoded,
@@ -196,7 +199,8 @@ impl Machine {
         }
     }
 
-    /// Freezes the changed rows for flushing. Returns `None` while an earlier layer is still being flushed.
+    /// Sets the changed state rows aside as an immutable layer for flushing. Returns `None` while an earlier layer is
+    /// still being flushed.
     pub fn freeze(&mut self) -> Option<Frozen> {
         if self.rows.is_frozen() {
             return None;
@@ -208,12 +212,12 @@ impl Machine {
         self.rows.freeze().map(|layer| Frozen { layer, position, digest, configuration })
     }
 
-    /// Drops the frozen layer, once it has been flushed to the base.
+    /// Drops the changed rows that `freeze` set aside, once they have been flushed to the state store.
     pub fn thaw(&mut self) {
         self.rows.thaw();
     }
 
-    /// The digest of the current metadata, which verifies a transferred state.
+    /// The digest of the state machine's current metadata, used to verify a state that is transferred between members.
     pub fn notes_digest(&self) -> Result<MetadataDigest, Unreadable> {
         let mut rows = Rows::over(Arc::new(MemoryBase::default()), StateDigest::default());
         rows.put_metadata::<Meta>(&(), &self.notes())?;
@@ -263,15 +267,16 @@ impl Machine {
                 cx.change.commit()?;
                 Ok(outcome)
             }
-            // Only a command's own effect can be refused. A refusal from the surrounding steps would discard the whole
-            // entry.
+            // Only the command itself is expected to be refused. A refusal that arrives here comes from a surrounding
+            // step, such as auditing, and discards all changes of the log entry.
             Err(Fault::Refused(refusal)) => Ok(Outcome::Rejected(refusal)),
             Err(Fault::Unreadable(unreadable)) => Err(unreadable),
         }
     }
 }
 
-/// The digest that the metadata records for all other rows; the digest of an empty state if there is no metadata.
+/// The digest of all other state rows, as recorded in the metadata row. Without a metadata row, returns the digest of
+/// an empty state.
 pub fn promised_digest(
     get: impl FnOnce(&[u8]) -> Result<Option<Vec<u8>>, Unreadable>,
 ) -> Result<StateDigest, Unreadable> {
@@ -292,7 +297,7 @@ fn apply_request(
         None => return Ok(Outcome::Rejected(Refusal::SessionNeeded)),
         Some((session, sequence)) => match session::admit(cx, session, sequence, request.acknowledged_below)? {
             Admission::Duplicate(outcome) => return Ok(outcome),
-            // A request that policy denies is audited even if its session is invalid.
+            // A request that the access policy denies is audited even if its client session is invalid.
             Admission::Refused(_) if is_denied => None,
             Admission::Refused(refusal) => return Ok(Outcome::Rejected(refusal)),
             Admission::New(row) => Some(((session, sequence), row)),
@@ -332,8 +337,8 @@ fn apply_request(
     Ok(outcome)
 }
 
-/// Whether the sender may still act: a role may have been removed since the leader's decision. See
-/// [`operators::can_operate`].
+/// Whether the sender may still run the command. The sender may have lost a role since the leader authorised the
+/// request. See [`operators::can_operate`].
 fn is_still_permitted(cx: &Context<'_>, command: &Command) -> Result<bool, Fault> {
     let roles: &[OperatorRole] = match command {
         Command::OpenSession(_) => return Ok(true),
@@ -346,16 +351,19 @@ fn is_still_permitted(cx: &Context<'_>, command: &Command) -> Result<bool, Fault
     Ok(operators::can_operate(cx, cx.actor)? || operators::has_role(cx, cx.actor, roles)?)
 }
 
-/// Applies a command. A command that needs an approval consumes it, and is rejected without one.
+/// Applies a command. If the command needs a second person's approval, uses that approval up, or rejects the command if
+/// there is none.
 fn apply_approved(cx: &mut Context<'_>, command: &Command) -> Result<Answer, Fault> {
     let description = sensitive::describe(cx, command)?;
     let unapproved = description.and_then(|description| access::use_approval(cx, &description).err());
-    // Nobody is asked to approve a command that would fail anyway.
+    // The command's own error takes precedence over a missing approval, so that nobody is asked to approve a command
+    // that would fail anyway.
     let answer = command.effect().apply(cx)?;
     unapproved.map_or(Ok(answer), Err)
 }
 
-/// Files the request of a command that was rejected for lack of an approval. Returns the reason for the rejection.
+/// Files an approval request for a command that was rejected for lack of an approval. Returns the reason for the
+/// rejection.
 fn request_approval(cx: &mut Context<'_>, command: &Command, refusal: Refusal) -> Result<Refusal, Fault> {
     if !matches!(refusal, Refusal::ApprovalNeeded(_)) {
         return Ok(refusal);

@@ -1,13 +1,13 @@
 //! Predicts the commit rule while commands that change it are still uncommitted.
 //!
-//! It finds the entry after which the cross-region rule is certainly off, whatever the outcome of earlier entries. A
-//! leader needs this before it lets any majority commit pending entries, because a command that is later rejected must
-//! have had no effect. Applying all pending entries speculatively would be too slow. A command's result depends only on
-//! the commit rule and on whether its sender is still authorised:
+//! This module finds the Raft log entry after which commits certainly no longer need to span regions, whatever the
+//! outcome of earlier entries. A leader needs this before it lets any majority commit pending entries, because a
+//! command that is later rejected must have had no effect. Applying all pending entries speculatively would be too
+//! slow. A command's result depends only on the commit rule and on whether its sender is still authorised:
 //!
-//! - Only these commands change the rule and its version, so their effects are computed in order.
-//! - A command that policy denied has no effect.
-//! - A command may or may not take effect if it is in a session (it may be a duplicate, or the session may have
+//! - Only `SetCommitRule` commands change the rule and its version, so their effects are computed in order.
+//! - A command that the access policy denied has no effect.
+//! - A command may or may not take effect if it is in a client session (it may be a duplicate, or the session may have
 //!   expired), or if an earlier entry may have changed or removed its operator. Both cases are then tracked.
 //!
 //! The prediction is conservative: at worst the rule is not known to be off, and the command waits like any other.
@@ -26,11 +26,11 @@ use crate::state::registry::operators;
 use crate::state::registry::operators::{OperatorIdentities, OperatorRole, Operators};
 use crate::state::request::Request;
 
-/// Maximum number of possible states that are tracked; beyond it, no prediction is made. Each command with an uncertain
-/// outcome adds one.
+/// Maximum number of possible states of the commit rule that are tracked. Beyond this limit, the rule is not predicted.
+/// Each uncommitted command with an uncertain outcome adds one state.
 const POSSIBLE_MAX: usize = 16;
 
-/// An uncommitted request that affects the prediction.
+/// An uncommitted request that affects the prediction of the commit rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
     /// A command that sets the commit rule.
@@ -39,7 +39,7 @@ pub enum Waiting {
         order: SetCommitRule,
         /// The command's sender.
         actor: Actor,
-        /// Whether the command was sent in a session.
+        /// Whether the command was sent in a client session.
         has_session: bool,
     },
     /// An operator is added, removed, or gets other roles.
@@ -47,7 +47,7 @@ pub enum Waiting {
 }
 
 impl Waiting {
-    /// Classifies a request; `None` if it does not affect the prediction.
+    /// Classifies a request; `None` if it can't affect the predicted commit rule.
     pub fn of(request: &Request) -> Option<Self> {
         if request.decision.verdict == Verdict::Denied {
             return None;
@@ -65,14 +65,15 @@ impl Waiting {
         }
     }
 
-    /// Classifies an encoded request. Every member rejects a request that can't be decoded, so that yields `None`.
+    /// Classifies an encoded request. Returns `None` if the request can't be decoded, because every member will reject
+    /// it.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         Self::of(&Request::decode(bytes).ok()?.0)
     }
 }
 
-/// The first entry after which the cross-region rule is certainly off, if it is currently on. `waiting` must have all
-/// relevant requests after the last applied entry.
+/// If the cross-region commit rule is on, finds the first log entry after which the rule is certainly off. `waiting`
+/// must hold every unapplied request that can affect the rule.
 pub fn turned_off(
     machine: &mut Machine,
     waiting: &BTreeMap<LogIndex, Waiting>,
@@ -102,7 +103,8 @@ pub fn turned_off(
     Ok(None)
 }
 
-/// Whether an actor is certainly authorised after pending changes to these operators, whatever their outcomes.
+/// Whether an actor is certain to be authorised, whether the pending changes to the operators in `changed` succeed or
+/// fail.
 fn may_certainly_act(machine: &mut Machine, actor: &Actor, changed: &BTreeSet<&Name>) -> Result<bool, Unreadable> {
     let Actor::Identity(subject) = actor else { return Ok(true) };
     if changed.is_empty() || !operators::is_operator(subject) {

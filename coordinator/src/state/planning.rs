@@ -1,11 +1,11 @@
-//! Builds the run planner's input, one [`SourceView`] per source, from the rows. Read-only.
+//! Builds the run planner's input, one [`SourceView`] per source, from the state rows. Read-only.
 //!
-//! Validated policy terms depend on time zone data, which may differ between members, so they are not stored as rows.
-//! The caller keeps them in a [`TermsCache`] and gets a list of the sources that have none.
+//! Validated backup policies depend on time zone data, which may differ between members, so they are not stored as
+//! rows. The caller keeps them in a [`TermsCache`] and gets a list of the sources that are missing from the cache.
 //!
 //! `not_before` is never set here: only the leader knows whether an agent is available, so postponing an attempt is
-//! left to the `scheduler` module. A run that ended as durable counts as failed, and is retried, while its snapshot
-//! waits for copies; afterwards it counts as succeeded.
+//! left to the `scheduler` module. A captured (`Durable`) run counts as failed, and is retried, while its snapshot
+//! waits for copies. Once the snapshot is protected, the run counts as succeeded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,27 +26,29 @@ use crate::state::schedule::runs::{
     schedule_now,
 };
 
-/// Number of recent snapshots that are searched for the newest protected one. A source with none among them needs
-/// attention, and is shown as overdue since its registration.
+/// Number of recent snapshots that are searched for the newest protected one. If none of them is protected, the source
+/// needs attention, and is shown as overdue since its registration.
 pub const SNAPSHOTS_SEARCHED_MAX: usize = 256;
 
-/// Number of runs read per page. Usually the newest run has been started.
+/// Number of runs read per page in the search for the newest started run. The page is small, because the first run read
+/// usually matches.
 const RUNS_PER_PAGE: usize = 4;
 
-/// Number of snapshots read per page. Usually the newest or second newest is protected.
+/// Number of snapshots read per page in the search for the newest protected snapshot. The page is small, because one of
+/// the two newest is usually protected.
 const SNAPSHOTS_PER_PAGE: usize = 4;
 
-/// The validated terms of each source, for one version of its backup policy. Has one entry per source.
+/// Caches one validated backup policy per source, with that policy's version.
 #[derive(Clone, Debug, Default)]
 pub struct TermsCache(BTreeMap<SourceId, (u32, Arc<ValidatedPolicy>)>);
 
 impl TermsCache {
-    /// Stores a source's terms for a version of its backup policy.
+    /// Caches a source's validated backup policy under its version.
     pub fn keep(&mut self, source: SourceId, terms_version: u32, terms: Arc<ValidatedPolicy>) {
         self.0.insert(source, (terms_version, terms));
     }
 
-    /// The terms of a source, if the cached ones have this version.
+    /// A source's validated backup policy, if the cached policy has the version `terms_version`.
     pub fn get(&self, source: &SourceId, terms_version: u32) -> Option<&Arc<ValidatedPolicy>> {
         self.0.get(source).filter(|(kept, _)| *kept == terms_version).map(|(_, terms)| terms)
     }
@@ -59,7 +61,7 @@ pub struct PlannedSource {
     pub view: SourceView,
     /// The source's agent.
     pub agent: AgentId,
-    /// The schedule state that must be unchanged when a run starts.
+    /// The schedule state that the planner read. A planned run starts only if this state is still current.
     pub seen: ScheduleSeen,
     /// Total number of runs of the source.
     pub runs: u64,
@@ -67,18 +69,19 @@ pub struct PlannedSource {
     pub asked: Option<(RunId, RunPlan)>,
     /// The run in progress.
     pub running: Option<(RunId, RunRow)>,
-    /// The host group's limit of concurrent runs, if the group has a row.
+    /// The limit of concurrent runs on the source's database host (its host group), if `HostGroups` has an entry for
+    /// that host.
     pub host_group_cap: Option<u16>,
 }
 
-/// A source whose terms the cache does not have.
+/// A source whose validated backup policy is missing from the `TermsCache`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WithoutTerms {
     /// The source.
     pub source: SourceId,
     /// The source's agent.
     pub agent: AgentId,
-    /// The version of its backup policy.
+    /// The version of the source's backup policy.
     pub terms_version: u32,
     /// The run in progress.
     pub running: Option<RunId>,
@@ -87,15 +90,15 @@ pub struct WithoutTerms {
 /// The planner's views of a batch of sources.
 #[derive(Clone, Debug, Default)]
 pub struct SourceViews {
-    /// The sources whose terms are cached.
+    /// The sources whose validated backup policy is cached.
     pub sources: Vec<PlannedSource>,
-    /// The sources whose terms are not cached.
+    /// The sources whose validated backup policy is not cached.
     pub without_terms: Vec<WithoutTerms>,
     /// The last source of the page, if more may follow.
     pub more_after: Option<SourceId>,
 }
 
-/// Views of the sources with these ids. Unknown ids are skipped.
+/// The run planner's views of the sources with these ids. Unknown ids are skipped.
 pub fn sources_named(rows: &Rows, cache: &TermsCache, sources: &[SourceId]) -> Result<SourceViews, Unreadable> {
     let mut found = SourceViews::default();
     for source in sources {
@@ -106,7 +109,7 @@ pub fn sources_named(rows: &Rows, cache: &TermsCache, sources: &[SourceId]) -> R
     Ok(found)
 }
 
-/// Views of at most `limit` sources, starting after the id `after`.
+/// The run planner's views of at most `limit` sources, starting after the id `after`.
 pub fn source_views(
     rows: &Rows,
     cache: &TermsCache,
@@ -205,8 +208,8 @@ fn last_run(rows: &Rows, source: SourceId) -> Result<Option<LastRun>, Unreadable
     }
 }
 
-/// Reconstructs the newest started run from the schedule, after runs that never started have evicted its row. This
-/// keeps its period from being run again.
+/// Reconstructs the newest started run from the schedule state. This is needed when newer runs that never started have
+/// pushed that run out of the run history. Otherwise its schedule period would be run again.
 fn last_run_from_schedule(schedule: &ScheduleRow, row: &SourceRow) -> Option<LastRun> {
     let period = schedule.seen.period?;
     let started = ClusterTimeMs(schedule.succeeded_ms.unwrap_or(row.created_ms));

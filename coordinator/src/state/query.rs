@@ -102,15 +102,15 @@ listings! {
     moves, source_moves: Moves, SourceId => MoveRow;
     /// The schedule state of each source.
     schedules, schedule: Schedules, SourceId => ScheduleRow;
-    /// Host groups that had a run or a cap.
+    /// Host groups (sources that share a database host) that have had a run, or a limit of concurrent runs.
     host_groups, host_group: HostGroups, HostGroup => HostGroupRow;
-    /// The newest head of each source.
+    /// The newest manifest head of each source.
     heads, head: Heads, SourceId => HeadRow;
-    /// The newest fencing epoch of each source.
+    /// The newest upload epoch of each source, which fences earlier uploads.
     epochs, epoch: Epochs, SourceId => EpochRow;
     /// Operators by name.
     operators, operator: Operators, Name => OperatorRow;
-    /// Forced bootstraps, by cluster epoch.
+    /// The occasions on which a new cluster was forced, by cluster epoch.
     refoundings, refounding: Refoundings, ClusterEpoch => ForcedBootstrapRow;
     /// Certificates by serial number.
     certificates, certificate: Certificates, CertificateSerial => CertificateRow;
@@ -163,19 +163,19 @@ pub fn snapshot(rows: &Rows, snapshot: &SnapshotId) -> Result<Option<SnapshotRow
     rows.get::<Snapshots>(snapshot)
 }
 
-/// The difference between a snapshot's pack list and the previous one.
+/// The difference between a snapshot's pack list and the previous snapshot's.
 pub fn snapshot_packs(rows: &Rows, snapshot: &SnapshotId) -> Result<Option<PackDifference>, Unreadable> {
     rows.get::<SnapshotPacks>(snapshot)
 }
 
-/// Packs that the newest head of a source lists.
+/// The packs that a source's newest manifest head lists.
 pub fn live_packs(rows: &Rows, source: SourceId, after: Option<PackId>, limit: usize) -> Paged<PackId, PackRow> {
     let after = after.map(|pack| (source, pack));
     let found = page::<LivePacks>(rows, source.as_bytes(), after.as_ref(), limit)?;
     found.try_map(|(_, pack), ()| Ok(rows.get::<Packs>(&pack)?.map(|row| (pack, row))))
 }
 
-/// One pack that some head has listed.
+/// Looks up a pack that any manifest head has listed.
 pub fn pack(rows: &Rows, pack: &PackId) -> Result<Option<PackRow>, Unreadable> {
     rows.get::<Packs>(pack)
 }
@@ -198,7 +198,7 @@ pub fn run(rows: &Rows, run: &RunId) -> Result<Option<RunRow>, Unreadable> {
     rows.get::<Runs>(run)
 }
 
-/// The upload of a source under an epoch, if it is still known.
+/// A source's upload session with this upload epoch, if the session is still recorded.
 pub fn upload(rows: &Rows, source: SourceId, epoch: u64) -> Result<Option<UploadRow>, Unreadable> {
     rows.get::<Uploads>(&(source, epoch))
 }
@@ -209,7 +209,7 @@ pub fn operator_of(rows: &Rows, subject: &Subject) -> Result<Option<(Name, Opera
     Ok(rows.get::<Operators>(&name)?.map(|row| (name, row)))
 }
 
-/// The deny-list version since which a certificate or identity is denied.
+/// The version of the deny-list in which a certificate or identity was added to it.
 pub fn denied_since(rows: &Rows, denial: &Denial) -> Result<Option<u64>, Unreadable> {
     rows.get::<Denied>(denial)
 }

@@ -15,21 +15,22 @@ pub use crate::state::base::actor::{ACCRUED_STEP_MS_MAX, Actor, Decision, Sequen
 use crate::state::base::outcome::Refusal;
 use crate::state::command::Command;
 
-/// Maximum size of an encoded request. Raft does not split entries; the largest request is a head with its pack list.
+/// Maximum size of an encoded request, which must fit into one Raft log entry. The largest request commits a manifest
+/// head with its pack list.
 pub const REQUEST_BYTES_MAX: usize = 1024 * 1024;
 
 const VERSION: u8 = 1;
 
-/// One request.
+/// A command as stored in the Raft log, with its client session, sender, authorisation and timestamp.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
     /// The client's session and the request's sequence number; `None` only for idempotent commands.
     pub session: Option<(ClientSession, Sequence)>,
-    /// The client will never again ask for outcomes below this number.
+    /// The client will never again ask for the outcome of a request whose sequence number is below this one.
     pub acknowledged_below: Sequence,
     /// The sender.
     pub actor: Actor,
-    /// The leader's policy decision.
+    /// The leader's decision on whether the access policy allows the request.
     pub decision: Decision,
     /// When the request was proposed.
     pub stamp: Stamp,

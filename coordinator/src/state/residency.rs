@@ -1,4 +1,5 @@
-//! Read-only queries of residency: a source's rules and lock, where sites are, and what agents and depots are sent.
+//! Read-only queries of residency: a source's rules and policy lock, the sites' locations, and the policies and
+//! directives sent to agents and depots.
 
 use strongroom_core::contract::{BackupPolicy, ResidencyDefault};
 use strongroom_core::id::{DepotId, SourceId};
@@ -21,17 +22,18 @@ use crate::state::registry::depots::DepotRow;
 use crate::state::registry::policies::{Defaults, Locks, PolicyReports};
 use crate::state::registry::residency::{allows, is_active, location, rules};
 
-/// Whether the cluster records placement, and sends policies to agents and depots.
+/// Whether residency is enabled: the cluster records where each source is stored, and sends residency policies to
+/// agents and depots.
 pub fn is_enabled(rows: &Rows) -> Result<bool, Unreadable> {
     is_active(rows)
 }
 
-/// A source's rules and lock.
+/// A source's residency rules and policy lock.
 pub fn of(rows: &Rows, source: SourceId) -> Result<Residency, Unreadable> {
     read(rows, source)
 }
 
-/// The rules that a backup policy would have.
+/// The residency rules that would result from a backup policy, without any policy lock.
 pub fn of_contract(rows: &Rows, contract: &BackupPolicy) -> Result<Residency, Unreadable> {
     Ok(Residency { policy: rules(rows, contract)?, lock: None })
 }
@@ -46,17 +48,17 @@ pub fn is_compliant(rows: &Rows, source: SourceId, depot: DepotId, row: &DepotRo
     allows(rows, &read(rows, source)?, depot, row)
 }
 
-/// The defaults per environment or tag.
+/// The default residency rules per environment or tag.
 pub fn defaults(rows: &Rows) -> Result<Vec<ResidencyDefault>, Unreadable> {
     Ok(rows.get::<Defaults>(&())?.unwrap_or_default())
 }
 
-/// A source's copy in one depot.
+/// The coordinator's record of a source's copy in one depot.
 pub fn holding(rows: &Rows, source: SourceId, depot: DepotId) -> Result<Option<Holding>, Unreadable> {
     rows.get::<Holdings>(&(source, depot))
 }
 
-/// The reports of agents and depots on a source's policy.
+/// The results of the agents' and depots' own checks of a source's residency policy.
 pub fn reports(rows: &Rows, source: SourceId) -> Result<Vec<(Suspect, HostReport)>, Unreadable> {
     Ok(rows.get::<PolicyReports>(&source)?.unwrap_or_default())
 }
@@ -71,8 +73,8 @@ pub fn describe(rows: &Rows, source: SourceId) -> Result<SourceResidency, Unread
     Ok(SourceResidency { copy: copy(rows, source)?, is_active: is_active(rows)?, holdings, reports })
 }
 
-/// A source's policy for a host at a site. `None` while a member of an older release could become leader and change the
-/// policy unnoticed.
+/// A source's residency policy, as sent to a host at `site`. Returns `None` until residency is enabled, because until
+/// then a member of an older release could become leader and change the policy without telling the hosts.
 pub fn update(rows: &Rows, source: SourceId, host: Suspect, site: &Name) -> Result<Option<PolicyUpdate>, Unreadable> {
     if !is_active(rows)? {
         return Ok(None);
@@ -82,7 +84,8 @@ pub fn update(rows: &Rows, source: SourceId, host: Suspect, site: &Name) -> Resu
     Ok(Some(PolicyUpdate { copy: copy(rows, source)?, location, reported: reported.unwrap_or_default() }))
 }
 
-/// Whether a depot's copy of a registered source is forbidden, and all depots that are to replace it are up.
+/// Whether a depot's copy of a registered source may be removed: residency rules forbid the copy, and all depots chosen
+/// to replace it are up.
 pub fn may_remove(
     rows: &Rows,
     source: SourceId,
@@ -97,7 +100,7 @@ pub fn may_remove(
     Ok(!replicas.is_empty() && replicas.iter().all(|(id, _)| conditions.of(id).liveness == Liveness::Up))
 }
 
-/// The residency directive for a depot's copy of a source, at cluster time `cluster_ms`.
+/// What residency rules require a depot to do about its copy of a source, at cluster time `cluster_ms`.
 pub fn directive(
     rows: &Rows,
     source: SourceId,

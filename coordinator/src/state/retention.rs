@@ -31,12 +31,13 @@ use crate::state::registry::contracts::Journals;
 use crate::state::registry::depots::DepotState;
 use crate::state::residency;
 
-/// The settings of all sources.
+/// The retention settings that apply to all sources.
 pub fn settings(rows: &Rows) -> Result<Settings, Unreadable> {
     Ok(rows.get::<RetentionSettings>(&())?.unwrap_or_default())
 }
 
-/// Builds the current time, as the retention rules need it, for a query.
+/// Builds the `Now` with which a query evaluates retention rules: both clocks, and the numbers of snapshots and cluster
+/// recoveries.
 pub fn now(rows: &Rows, cluster_ms: u64, wall: WallTime, is_stopped_room: bool) -> Result<Now, Unreadable> {
     let recoveries = rows.list::<Refoundings>(&[], None, RECOVERIES_MAX)?.len() as u64;
     Ok(Now { cluster_ms, wall, snapshots: count(rows, Counter::Snapshots)?, recoveries, is_stopped_room })
@@ -47,7 +48,8 @@ pub fn tracked(rows: &Rows, after: Option<&SourceId>, limit: usize) -> Result<Ve
     Ok(rows.list::<Tracked>(&[], after, limit)?.into_iter().map(|(source, _)| source).collect())
 }
 
-/// The next page of sources for which depots get orders: tracked sources, and those that have a journal.
+/// The next page of sources for which depots get deletion orders: sources whose retention was ever changed, and sources
+/// that have a journal.
 pub fn ordered(rows: &Rows, after: Option<&SourceId>, limit: usize) -> Result<Vec<SourceId>, Unreadable> {
     let mut sources = tracked(rows, after, limit)?;
     sources.extend(rows.list::<Journals>(&[], after, limit)?.into_iter().map(|(source, _)| source));
@@ -57,8 +59,8 @@ pub fn ordered(rows: &Rows, after: Option<&SourceId>, limit: usize) -> Result<Ve
     Ok(sources)
 }
 
-/// When a snapshot was taken, by the wall clock. The time of a snapshot that predates cluster time is stored
-/// separately.
+/// When a snapshot was taken, by the wall clock. A `SnapshotRow` can't represent a time before the start of cluster
+/// time, so such times are stored in `SnapshotTimes`.
 pub fn taken(rows: &Rows, snapshot: &SnapshotRow) -> Result<WallTime, Unreadable> {
     let recorded = rows.get::<tables::SnapshotTimes>(&(snapshot.source, snapshot.facts.sequence))?;
     Ok(recorded.unwrap_or_else(|| snapshot.cut_wall()))
@@ -69,7 +71,7 @@ pub fn tags(rows: &Rows, source: SourceId, sequence: u64) -> Result<Option<Vec<S
     rows.get::<tables::SnapshotTags>(&(source, sequence))
 }
 
-/// The reported tags of these snapshots.
+/// The tags that the agent has reported for the snapshots in `history`.
 pub fn known_tags(rows: &Rows, source: SourceId, history: &[Entry]) -> Result<KnownTags, Unreadable> {
     let mut known = KnownTags::new();
     for entry in history {
@@ -78,17 +80,17 @@ pub fn known_tags(rows: &Rows, source: SourceId, history: &[Entry]) -> Result<Kn
     Ok(known)
 }
 
-/// Whether collected snapshots of a source have rows that a collection would remove.
+/// Whether the catalog still has entries for a source's deleted snapshots that the next collection would remove.
 pub fn needs_pruning(rows: &Rows, source: SourceId) -> Result<bool, Unreadable> {
     Ok(!pruning::due(rows, source, &tombstones(rows, source)?)?.is_empty())
 }
 
-/// A source's snapshots whose rows are removed.
+/// A source's deleted snapshots whose entries were removed from the coordinator's catalog.
 pub fn pruned(rows: &Rows, source: SourceId) -> Result<Sequences, Unreadable> {
     Ok(rows.get::<Pruned>(&source)?.unwrap_or_default().removed)
 }
 
-/// The version of the order that erases a source, if it is erased.
+/// For an erased source, the version of the deletion order that tells depots to erase it. `None` for any other source.
 pub fn erasure(rows: &Rows, source: SourceId) -> Result<Option<u64>, Unreadable> {
     Ok(rows.get::<Forgotten>(&source)?.and_then(|it| it.erased.map(|_| it.version)))
 }
@@ -107,7 +109,7 @@ pub fn usage(rows: &Rows, source: SourceId) -> Result<(u64, u64), Unreadable> {
     Ok((tracking.map_or(live_bytes, |it| it.stored_bytes), quota.unwrap_or_default()))
 }
 
-/// The state of a registered or removed source.
+/// The retention state of a registered or removed source.
 pub fn state(rows: &Rows, source: SourceId, now: Now) -> Result<Option<SourceState>, Unreadable> {
     let registered = query::source(rows, &source)?;
     if registered.is_none() && query::retired_source(rows, &source)?.is_none() {
@@ -143,7 +145,7 @@ pub fn history(rows: &Rows, source: SourceId, after: u64) -> Result<Vec<Entry>, 
     page.filter_map(|sequence| entry(rows, source, sequence, &unordered).transpose()).collect()
 }
 
-/// A depot's collection order for a source.
+/// The order that tells a depot what to delete of a source.
 pub fn order(
     rows: &Rows,
     source: SourceId,
@@ -154,7 +156,7 @@ pub fn order(
     extended_order(rows, source, depot, now, conditions).map(|order| order.basic)
 }
 
-/// A depot's collection order for a source, including its manifests, journal and erasures.
+/// The order that tells a depot what to delete of a source, extended to cover manifests, journal segments and erasures.
 pub fn extended_order(
     rows: &Rows,
     source: SourceId,
@@ -169,7 +171,7 @@ pub fn extended_order(
     let role = if state.deletions.erased.is_some() {
         Role::Erased
     } else if is_forbidden {
-        // A forbidden copy is removed by a residency directive instead.
+        // A copy that residency rules forbid is removed by a residency directive, not by this deletion order.
         Role::Existing
     } else {
         role(rows, source, depot, conditions, may_delete && state.holds.is_empty())?
@@ -197,7 +199,7 @@ pub fn extended_order(
     })
 }
 
-/// The value of [`ExtendedOrder::absorbing`].
+/// The undamaged snapshots that have absorbed the journal segments before them, for [`ExtendedOrder::absorbing`].
 pub fn absorbing(rows: &Rows, source: SourceId) -> Result<Sequences, Unreadable> {
     let damaged = rows.get::<DamagedCopies>(&source)?.unwrap_or_default();
     let Some(history) = rows.get::<Journals>(&source)? else { return Ok(Sequences::default()) };

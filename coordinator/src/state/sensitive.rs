@@ -1,7 +1,7 @@
 //! Recognises and describes the commands that need a second person's approval while approvals are on.
 //!
 //! An approval is bound to the description, so the description must cover every effect of the command. All members must
-//! compute the same text: a change to it needs a feature level.
+//! compute the same description, so a change to its wording needs a new feature level.
 
 mod reductions;
 
@@ -42,7 +42,8 @@ pub(crate) fn describe(cx: &Context<'_>, command: &Command) -> Result<Option<Des
     describe_with_guards(cx, command, false)
 }
 
-/// Like [`describe`]. With `assumes_guards`, it behaves as if guards were on.
+/// Like [`describe`]. With `assumes_guards`, it behaves as if the guards setting were on, so changes that reduce
+/// protection need approval too.
 pub(crate) fn describe_with_guards(
     cx: &Context<'_>,
     command: &Command,
@@ -108,7 +109,8 @@ fn name_of(cx: &Context<'_>, source: SourceId) -> Result<String, Fault> {
     Ok(facts.map_or_else(|| source.to_string(), |facts| facts.name.to_string()))
 }
 
-/// Describes changes to operators. They need approval, or a requester could create or impersonate the second person.
+/// Describes changes to operators. These changes need approval, because a requester could otherwise create or
+/// impersonate their own approver.
 fn people(cx: &Context<'_>, command: &Command) -> Summary {
     let unscoped = |name: &Name, subject, roles| GrantRoles { name: name.clone(), subject, roles, scope: None };
     let grant = match command {
@@ -147,7 +149,8 @@ fn policy(cx: &Context<'_>, source: SourceId, after: &BackupPolicy, is_guarded: 
     let before = before.contract();
     let widens = rules(&cx.change, before)?.difference(&rules(&cx.change, after)?).widens();
     let mut effects = if is_guarded { reductions::of_policy(cx, source, before, after)? } else { Vec::new() };
-    // No earlier release has continuous protection, so this does not depend on the guards.
+    // Ending continuous protection needs approval even with the guards setting off. No earlier release has continuous
+    // protection, so there is no earlier behaviour to preserve.
     if before.is_continuous() && !after.is_continuous() && cx.has_level(FeatureLevel::GOVERNANCE)? {
         effects.insert(0, "continuous protection ends".to_owned());
     }
@@ -166,7 +169,7 @@ fn with_effects(summary: String, effects: &[String]) -> String {
     if effects.is_empty() { summary } else { format!("{summary}. Effects: {}", effects.join("; ")) }
 }
 
-/// Every setting that differs, in the order of the keys.
+/// Describes each setting that differs between two backup policies, sorted by JSON key.
 fn differences(before: &BackupPolicy, after: &BackupPolicy) -> Vec<String> {
     let [before, after] = [before, after].map(|it| serde_json::to_value(it).unwrap_or_default());
     let keys = [&before, &after].into_iter().filter_map(Value::as_object).flat_map(serde_json::Map::keys);
@@ -175,7 +178,8 @@ fn differences(before: &BackupPolicy, after: &BackupPolicy) -> Vec<String> {
     keys.into_iter().map(|key| format!("{key} from {} to {}", shown(&before, key), shown(&after, key))).collect()
 }
 
-/// Policies can both allow and forbid a group of countries, so any change to a group in use can widen a policy.
+/// Describes a change to the countries of a jurisdiction that is in use. Policies can allow or forbid a jurisdiction,
+/// so both adding and removing a country can widen a policy.
 fn jurisdiction(cx: &Context<'_>, put: &PutJurisdiction) -> Summary {
     let before = cx.change.get::<Jurisdictions>(&put.name)?.filter(|row| row.references > 0 && row.codes != put.codes);
     let codes = put.codes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");

@@ -1,7 +1,7 @@
 //! Builds a new state file under a temporary name that no member opens.
 //!
-//! Rows from any source are written page by page in a single transaction, which spills to disk when it exceeds the
-//! cache. A crash leaves only an unreferenced file.
+//! The rows, wherever they come from, are written page by page in a single transaction, which spills to disk when it
+//! exceeds the cache. A crash leaves only an unreferenced file.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use strongroom_platform::disk::{Disk, DurableFile};
 use super::{DIR, ROWS, Store, StoreError, checksummed, discard, engine};
 use crate::state::{Layer, RawRows};
 
-/// A state that is being built.
+/// A state file that is being built.
 pub struct StateBuilder {
     disk: Arc<dyn Disk>,
     path: String,
@@ -19,7 +19,7 @@ pub struct StateBuilder {
 }
 
 impl StateBuilder {
-    /// Starts a state with these rows at `path`. Any file left by an earlier attempt is removed.
+    /// Starts building a state file with these rows at `path`. Any file left by an earlier attempt is removed.
     pub fn begin(disk: &Arc<dyn Disk>, path: String, rows: &Layer) -> Result<Self, StoreError> {
         discard(disk, &path)?;
         DurableFile::create(disk, &path)?.commit()?;
@@ -32,12 +32,12 @@ impl StateBuilder {
         self.store.fill(pages)
     }
 
-    /// The state so far.
+    /// The store with the rows that were added so far.
     pub const fn store(&self) -> &Arc<Store> {
         &self.store
     }
 
-    /// Durably renames the state to `path`, which must not exist. All other references to the store must have been
+    /// Durably renames the state file to `path`, which must not exist. All other references to the store must have been
     /// dropped.
     pub fn finish(self, path: &str) -> Result<(), StoreError> {
         let Self { disk, path: building, store } = self;

@@ -6,9 +6,9 @@
 //!            flushes update this part too
 //! ```
 //!
-//! A corrupt value is detected only when it is read, which may be never, and a row hidden by a corrupt key is not
-//! detected by reads at all. The scan covers all rows, a few at a time, concurrently with flushes: a change to a row
-//! that was already scanned updates the scan's digest in the same way as the stored one.
+//! Without the scan, a corrupt value is detected only when it is read, which may be never, and a row hidden by a
+//! corrupt key is not detected by reads at all. The scan covers all rows, a few at a time, concurrently with flushes: a
+//! change to a row that was already scanned updates the scan's digest in the same way as it updates the stored digest.
 
 use std::ops::ControlFlow;
 
@@ -18,7 +18,7 @@ use crate::state::base::rows::count_change;
 use crate::state::machine::promised_digest;
 use crate::state::{StateDigest, Unreadable};
 
-/// The progress of a scan.
+/// The progress of an integrity scan, which recomputes the digest of all state rows.
 #[derive(Clone, Default)]
 pub(super) struct Count {
     /// Rows before this key have been scanned.
@@ -32,13 +32,13 @@ impl Count {
         key < self.next.as_slice()
     }
 
-    /// Applies a change to a row that has been scanned.
+    /// Updates the integrity scan's digest for a change to a row that the scan has already passed.
     pub(super) fn change(&mut self, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) {
         count_change(&mut self.digest, key, old, new);
     }
 }
 
-/// The result of a complete scan.
+/// The result of a complete integrity scan of the state rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Counted {
     /// The digest of the rows that were found.
@@ -55,13 +55,13 @@ impl Counted {
 }
 
 impl Store {
-    /// Restarts the scan.
+    /// Restarts the integrity scan from the first row.
     pub fn count_anew(&self) {
         *self.lock_changes() = Count::default();
     }
 
-    /// Scans up to `rows` more rows, or fewer if they are large. Returns the result after the last row; the next call
-    /// then starts a new scan.
+    /// Advances the integrity scan by up to `rows` rows, or fewer if they are large. Returns the result after the last
+    /// row; the next call then starts a new scan.
     pub fn count_on(&self, rows: usize) -> Result<Option<Counted>, Unreadable> {
         let mut count = self.lock_changes();
         let (mut digest, mut budget) = (count.digest, Budget::of_page(rows));

@@ -1,6 +1,6 @@
-//! Reads the rows in key order, one page at a time.
+//! Reads the state rows in key order, one page at a time.
 //!
-//! Pages are limited in bytes as well as in rows, because some rows are as large as a request.
+//! Pages are limited in bytes as well as in rows, because some rows are as large as a whole Raft log entry.
 
 use std::ops::ControlFlow;
 
@@ -10,7 +10,7 @@ use super::{Store, View, verified};
 use crate::portable::{PAGE_BYTES, ROWS_AT_ONCE};
 use crate::state::{RawRows, Unreadable};
 
-/// The rows and bytes that may still be read.
+/// The number of rows and bytes that may still be read for one page.
 #[derive(Clone, Copy)]
 pub(super) struct Budget {
     pub(super) rows: usize,
@@ -18,12 +18,13 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    /// A budget of `rows` rows and one page of bytes.
+    /// A read budget of `rows` rows and `PAGE_BYTES` bytes.
     pub(super) const fn of_page(rows: usize) -> Self {
         Self { rows, bytes: PAGE_BYTES }
     }
 
-    /// Charges a row to the budget, or breaks if it is used up. The last row may exceed the remaining bytes.
+    /// Charges a row to the budget, or returns `Break` if the budget is used up. The last row may exceed the remaining
+    /// bytes.
     pub(super) fn take(&mut self, key: &[u8], value: &[u8]) -> ControlFlow<()> {
         if self.rows == 0 || self.bytes == 0 {
             return ControlFlow::Break(());

@@ -9,8 +9,8 @@
 //! A double panic can't be caught, and would abort the process before the member is quarantined. The database is leaked
 //! instead, with its open file and memory, for the short time until the process exits.
 //!
-//! **A panic callback** covers corruption that first appears during a write, which can abort the process in the same
-//! way. It runs at the first panic, before unwinding.
+//! **A panic callback** covers corruption that first appears during a write, which can also abort the process with a
+//! double panic. The callback runs at the first panic, before unwinding.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Deref;
@@ -95,7 +95,7 @@ impl<T> Guarded<T> {
         Self { inner: Some(inner), is_corrupt: Arc::default() }
     }
 
-    /// Wraps another object of the same database.
+    /// Wraps another `redb` object of the same database, so that both share the corruption flag.
     pub(super) fn beside<U>(&self, inner: U) -> Guarded<U> {
         Guarded { inner: Some(inner), is_corrupt: Arc::clone(&self.is_corrupt) }
     }

@@ -40,7 +40,7 @@ fn rows(count: u64) -> Layer {
     rows
 }
 
-/// Runs a full scan a few rows at a time, and calls `between` after each step.
+/// Runs a full integrity scan a few rows at a time, and calls `between` after each step.
 fn counted(store: &Store, mut between: impl FnMut(u64)) -> Result<Counted, Unreadable> {
     for step in 0.. {
         if let Some(counted) = store.count_on(7)? {
@@ -174,7 +174,7 @@ fn corrupted(seed: u64, whole: &[u8]) -> SimDisk {
     sim
 }
 
-/// Opens, scans, changes and closes a state. Returns whether it was found intact.
+/// Opens, scans, changes and closes a state file. Returns whether it was found intact.
 fn is_sound(disk: &SimDisk, digest: StateDigest) -> bool {
     let Ok(store) = Store::open(disk, PATH) else { return false };
     let Ok(counted) = counted(&store, |_| {}) else { return false };

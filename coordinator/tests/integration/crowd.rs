@@ -38,10 +38,11 @@ const TIMEOUT: Duration = Duration::from_mins(4);
 /// The target number of connections, and how many of them share an identity.
 const CLIENTS: usize = 10_000;
 const CLIENTS_PER_IDENTITY: usize = 4;
-/// Concurrent handshakes: fewer than a member accepts from one address, whatever its limit of open files.
+/// Number of concurrent handshakes. It is lower than the number that a member accepts from one address, whatever the
+/// member's limit of open files.
 const CONCURRENT_HANDSHAKES: usize = 24;
-/// The member's memory limit with all clients connected: 64 KiB per client (about 37 were measured) plus 64 MiB. The
-/// rest of the estimate in `capacity` is kernel memory for sockets.
+/// The member's memory limit with all clients connected: 64 KiB per client (about 37 KiB were measured) plus 64 MiB.
+/// The estimate in the `capacity` module is higher, because it includes kernel memory for sockets.
 const MEMORY_KIB_MAX: u64 = 64 * CLIENTS as u64 + 64 * 1024;
 /// Maximum latency of one operator write under this load.
 const OPERATOR_LATENCY_MAX: Duration = Duration::from_secs(10);
@@ -144,7 +145,8 @@ fn chain(error: &(dyn Error + 'static)) -> String {
     text
 }
 
-/// Connects `clients` clients and sends a request on each. Returns the open connections and the errors of the rest.
+/// Connects `clients` clients and sends a request on each. Returns the open connections and the errors of the clients
+/// that failed.
 async fn connect(cluster: &Cluster, clients: usize) -> (Vec<Channel>, Vec<String>) {
     let issuer = home::issuer(&cluster.home()).unwrap().unwrap();
     let (places, mut tasks) = (Arc::new(Semaphore::new(CONCURRENT_HANDSHAKES)), JoinSet::new());
@@ -232,11 +234,11 @@ async fn clients_beyond_the_connection_limit_get_a_clear_error_and_operators_sti
     let places = Capacity::of(descriptors.into(), u64::MAX).hosts();
     let (open, refused) = connect(&cluster, 2 * places).await;
     assert_eq!(open.len(), places, "{refused:?}");
-    // The last reason means that a GOAWAY arrived before the request was sent.
+    // "operation was canceled" means that an HTTP/2 GOAWAY arrived before the request was sent.
     let reasons = ["connection limit", "slots of this member are in use", "operation was canceled"];
     let unclear: Vec<_> = refused.iter().filter(|why| !reasons.iter().any(|reason| why.contains(reason))).collect();
     assert!(unclear.is_empty(), "{} of {}, such as {:?}", unclear.len(), refused.len(), unclear.first());
-    // Operators, who have reserved connection slots, and existing connections are still served.
+    // The member still serves existing connections. It also serves operators, who have reserved connection slots.
     cluster.operator().execute(region("second"), OPERATOR_LATENCY_MAX).await.unwrap();
     for channel in &open {
         ask(channel.clone()).await.unwrap();

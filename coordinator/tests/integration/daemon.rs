@@ -158,7 +158,7 @@ impl Cluster {
         Client::new(operator, vec![self.address.clone()], session).execute(command, TIMEOUT).await.unwrap();
     }
 
-    /// Proposes `request` to the first member over a peer connection, authenticated as the member `proposer`.
+    /// Proposes `request` to the cluster's first member over a peer connection, authenticated as the member `proposer`.
     async fn propose(&self, proposer: &str, request: &Request) -> Option<Outcome> {
         let home = Home::open(&self.path(proposer)).unwrap();
         let own = Arc::new(HotIdentity::new(home.identity(home::OWN).unwrap()));
@@ -175,7 +175,8 @@ impl Cluster {
         self.token_for("member", "", "").await
     }
 
-    /// Creates a join token for a role, optionally with a name and with the identity that it renews.
+    /// Creates a join token for a role. `name` optionally names the new host, and `renews` optionally gives an existing
+    /// identity that enrols again.
     async fn token_for(&self, role: &str, name: &str, renews: &str) -> String {
         let now = self.clock.wall();
         let expires = WallTime(now.0 + 60_000_000);
@@ -233,7 +234,7 @@ async fn a_token_admits_one_member_which_votes_once_it_has_caught_up() {
         "{refused:?}"
     );
     assert_eq!(refused.code(), Code::GroupRefused);
-    // A host whose join was refused has no settings and does not start.
+    // A host whose join was refused has no settings file and does not start.
     let unfinished = run(&cluster.path("m3"), &cluster.machine(), &Notify::default(), std::future::pending()).await;
     assert_eq!(unfinished.unwrap_err().code(), Code::NoMember);
     cluster.run("m2");
@@ -265,7 +266,7 @@ async fn a_token_with_a_wrong_secret_is_refused() {
     cluster.end().await;
 }
 
-/// Builds a request as a member sends it, with or without a session.
+/// Builds a request as a member sends it, with or without a client session.
 fn request(session: Option<(ClientSession, Sequence)>, command: impl Into<StateCommand>) -> Request {
     Request {
         session,
@@ -285,8 +286,8 @@ async fn a_member_may_propose_only_member_commands_under_its_own_identity() {
     let forbidden = Some(Outcome::Rejected(Refusal::Forbidden));
     let session = ClientSession(random_array(&SystemEntropy).unwrap());
     let open = request(None, OpenSession { session });
-    // The member has a certificate, but is not allowed to propose until the leader adds it as a learner, which can
-    // happen at any moment.
+    // The joining member has a certificate, but may not propose requests until the leader adds it as a learner. That
+    // can happen at any moment, so the test accepts both outcomes.
     let early = cluster.propose("m2", &open).await;
     let is_added = until(async || cluster.status().await).await.members.len() == 2;
     assert!(early == forbidden || is_added, "{early:?}");
@@ -347,7 +348,8 @@ async fn a_denied_identity_loses_its_open_connections() {
     standings.message().await.unwrap().unwrap();
     let identity = operator.own.current().id().to_string();
     cluster.ask(Command::Deny(Deny { denied: Some(deny::Denied::Identity(identity)) })).await;
-    // The client sends nothing: the server closes the stream, well within the guaranteed minute.
+    // Although the client sends nothing, the server closes the denied operator's stream. A denial is guaranteed to take
+    // effect within a minute, and this takes much less.
     let ended =
         tokio::time::timeout(Duration::from_secs(20), async { while let Ok(Some(_)) = standings.message().await {} });
     ended.await.unwrap();
@@ -373,7 +375,7 @@ async fn slow_a_member_without_a_leader_disconnects_clients_it_cannot_check_for_
     });
     let mut standings = standings.await;
     standings.message().await.unwrap().unwrap();
-    // With the first member stopped, the second member can no longer learn of denials.
+    // With the first member stopped, the second member can no longer learn of additions to the deny-list.
     let (stop, first) = cluster.tasks.remove(0);
     stop.send(()).unwrap();
     first.await.unwrap().unwrap();
@@ -391,7 +393,8 @@ async fn slow_a_member_without_a_leader_disconnects_clients_it_cannot_check_for_
         Command::Deny(Deny { denied: Some(deny::Denied::Identity("spiffe://acme.example/here/agent/x".into())) });
     let refused = client.execute(deny, Duration::from_secs(10)).await.unwrap_err();
     assert!(matches!(&refused, AskError::NotDone { .. }), "{refused:?}");
-    // Members can still connect to each other, after which clients are served again.
+    // The second member still accepts connections from other members. Once the first member is back, the second serves
+    // clients again.
     cluster.run("m1");
     let (_, operator) = cluster.operator();
     until(async || {
@@ -411,7 +414,8 @@ async fn an_operators_certificate_is_renewed_only_after_half_its_lifetime() {
     let first = serial(&home);
     renewed(&home, &operator, &members, &SystemClock).await.unwrap();
     assert_eq!(serial(&home), first, "a fresh certificate was renewed");
-    // A client with a wrong clock requests renewal too early. It is refused, or it would renew endlessly.
+    // A client with a wrong clock requests a certificate renewal too early. The member must refuse, because the client
+    // would otherwise renew endlessly.
     let wrong = OffsetClock(AtomicI64::new(RENEWAL_DUE.as_micros().try_into().unwrap()));
     let refused = renewed(&home, &operator, &members, &wrong).await.unwrap_err();
     assert!(matches!(&refused, HostError::NoAnswer { last } if last.contains("clock")), "{refused:?}");
@@ -440,7 +444,8 @@ async fn slow_a_cluster_recovers_from_days_offline_and_from_clocks_days_ahead() 
         status.members.iter().filter(|member| member.part == "voter").nth(1).map(drop)
     })
     .await;
-    // In the first pass all certificates have expired; in the second they are not valid for a few more days.
+    // In the first iteration all certificates have expired. In the second, the clock is set back, so they only become
+    // valid in a few days.
     for ahead in [Duration::from_hours(3 * 24), Duration::ZERO] {
         cluster.stop().await;
         cluster.set_ahead(ahead);

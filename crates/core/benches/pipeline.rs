@@ -1,4 +1,4 @@
-//! Measures the record bytes per second that one core turns from source text into an encrypted pack: encode, digest,
+//! Measures one core's throughput, in record bytes per second, from source text to an encrypted pack: encode, digest,
 //! build leaves, compress, encrypt.
 //!
 //! Prints one JSON line. The rows are generated in advance and resemble CMDB items, so that compression has a realistic
@@ -69,7 +69,7 @@ const COLUMNS: [(&str, Codec); 9] = [
 /// Concatenated row values, as they come from a source.
 struct Rows {
     text: String,
-    /// Where each value ends.
+    /// The offset in `text` at which each value ends.
     ends: Vec<usize>,
 }
 
@@ -84,7 +84,8 @@ impl Rows {
     }
 }
 
-/// A record that is not in a leaf yet, with the position of its key and record in the arena.
+/// A record that has not been added to a Merkle tree leaf yet. The fields locate its key and its bytes in a shared
+/// buffer.
 struct Pending {
     digest: RecordDigest,
     start: usize,

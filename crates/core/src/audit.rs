@@ -16,8 +16,9 @@
 //! (`signed-note`, `tlog-checkpoint`, `tlog-cosignature`, `tlog-tiles`), so that third-party witnesses can cosign them
 //! and third-party tools can read them.
 //!
-//! If only the log's operator signs it, the signature proves only that the log has not changed since. To know that all
-//! readers see the same history, a reader must keep an earlier checkpoint, or trust a cosigner that does.
+//! If only the log's operator signs a checkpoint, the signature proves only that the log has not changed since that
+//! checkpoint. To know that all readers see the same history, a reader must keep an earlier checkpoint, or trust a
+//! cosigner that keeps one.
 //!
 //! Durability is the store's responsibility: a [`Frontier`] is only as reliable as the events that were appended to it.
 

@@ -47,7 +47,7 @@ pub enum BlobError {
         /// The chunk's index in the list, from zero.
         number: usize,
     },
-    /// The content's length differs from the one that the reference to the blob states.
+    /// The content's length differs from the length stated in the reference to the blob.
     #[error("blob {blob} has {bytes} bytes, expected {expected}")]
     WrongLength {
         /// The requested blob.
@@ -60,12 +60,13 @@ pub enum BlobError {
     /// The chunk list would exceed the maximum size of an object.
     #[error("a blob of {bytes} bytes is longer than the format allows")]
     TooLong {
-        /// The length so far.
+        /// The number of the blob's bytes that were encoded so far.
         bytes: u64,
     },
 }
 
-/// The expected length of a blob, from the cell or manifest that refers to it, or from a limit of the format.
+/// The expected length of a blob. It comes from the record cell or manifest that refers to the blob, or from a limit of
+/// the repository format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlobLength {
     /// Exactly this many bytes.
@@ -96,16 +97,16 @@ impl fmt::Display for BlobLength {
     }
 }
 
-/// One chunk of a list.
+/// One entry in a blob's chunk list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChunkRef {
-    /// Its id.
+    /// The chunk's id.
     pub id: ChunkId,
-    /// Its length.
+    /// The chunk's length in bytes.
     pub len: u32,
 }
 
-/// The chunks of a longer blob, in order.
+/// The chunks, in order, of a blob that is too long to be stored as one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChunkList {
     /// The length of the content.
@@ -115,7 +116,7 @@ pub struct ChunkList {
 }
 
 impl ChunkList {
-    /// Reads a list.
+    /// Decodes a blob's chunk list.
     pub fn decode(body: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(body, "chunk list");
         let bytes = reader.varint()?;
@@ -146,7 +147,8 @@ pub enum BlobForm<'a> {
 }
 
 impl<'a> BlobForm<'a> {
-    /// Decodes the object stored under a blob's id, and checks its length. A whole blob is also checked against the id.
+    /// Decodes the object stored under a blob's id, and checks the blob's length. The content of an unchunked blob is
+    /// also checked against the id.
     pub fn decode(
         ids: &IdFunctions,
         blob: BlobId,
@@ -176,7 +178,8 @@ impl<'a> BlobForm<'a> {
 
 /// Verifies a chunked blob while it is read: each chunk against its id, and the whole content against the blob's id.
 ///
-/// Until [`Self::finish`] succeeds, chunks are verified only against the list, so write them to a temporary location.
+/// Until [`Self::finish`] succeeds, chunks are verified only against the chunk list, which is itself unverified, so
+/// write them to a temporary location.
 pub struct BlobVerifier<'a> {
     ids: &'a IdFunctions,
     blob: BlobId,
@@ -186,7 +189,7 @@ pub struct BlobVerifier<'a> {
 }
 
 impl<'a> BlobVerifier<'a> {
-    /// Starts on the first chunk of a list.
+    /// Starts verifying a blob at the first chunk of `list`.
     pub fn new(ids: &'a IdFunctions, blob: BlobId, list: &'a ChunkList) -> Self {
         Self { ids, blob, list, next: 0, hasher: ids.blob_start() }
     }

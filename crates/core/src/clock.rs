@@ -11,9 +11,9 @@
 //! machine's monotonic clock, so setting the wall clock changes only the reported skew.
 //!
 //! The interval contains the true time if more than half of the queried members are correct: their clocks are within
-//! the error that they report, or [`MEMBER_ERROR`] if they report none. Faulty members need not be known and are not
-//! identified, so a faulty majority is trusted. The machine's monotonic clock is assumed to drift by at most
-//! [`DRIFT_PPM`]. No safety property depends on any of this, and nothing is kept across a restart.
+//! the error that they report, or [`MEMBER_ERROR`] if they report none. The algorithm neither needs to know nor finds
+//! out which members are faulty, so a faulty majority goes unnoticed. The machine's monotonic clock is assumed to drift
+//! by at most [`DRIFT_PPM`]. No safety property depends on any of this, and nothing is kept across a restart.
 
 mod bound;
 mod estimate;
@@ -40,10 +40,11 @@ pub use self::ClockDiscontinuity as Break;
 /// The assumed maximum drift of a monotonic clock, in parts per million. Quartz oscillators stay below it, and so does
 /// a clock that a time daemon has brought close to the true time.
 pub const DRIFT_PPM: u64 = 50;
-/// The assumed clock error of a member that reports none. Machines with a time daemon are more accurate than this.
+/// The assumed clock error of a member that does not report its own error. Machines with a time daemon are more
+/// accurate than this.
 pub const MEMBER_ERROR: Duration = Duration::from_millis(5);
 /// If the wall and monotonic clocks diverge by more than this between two readings, the wall clock was stepped. A time
-/// daemon's slewing affects both clocks equally.
+/// daemon's gradual adjustment (slewing) affects both clocks equally, so it is not mistaken for a step.
 pub const LEAP_MIN: Duration = Duration::from_millis(100);
 /// After a suspend longer than this, the monotonic clock may be inaccurate.
 pub const SLEEP_MIN: Duration = Duration::from_millis(10);
@@ -60,8 +61,8 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// The suspend or clock jump since the `earlier` reading, if there was one. It invalidates estimates made before
-    /// it.
+    /// The suspend or clock jump since the `earlier` reading, if there was one. Either event invalidates all earlier
+    /// estimates of the true time.
     pub fn broken_since(&self, earlier: &Self) -> Option<ClockDiscontinuity> {
         let slept = self.asleep.saturating_sub(earlier.asleep);
         if slept > SLEEP_MIN {

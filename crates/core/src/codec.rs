@@ -57,7 +57,7 @@ pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// Maps signed to unsigned so that small magnitudes stay short.
+/// Maps a signed integer to an unsigned one, so that values near zero get short varints.
 #[inline]
 pub const fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
@@ -82,7 +82,7 @@ impl<'a> Reader<'a> {
         Self { rest: bytes, what }
     }
 
-    /// Returns this reader's error, for checks that the caller makes.
+    /// The `Malformed` error that this reader reports, for callers whose own checks of the bytes fail.
     pub const fn malformed(&self) -> Malformed {
         Malformed::new(self.what)
     }
@@ -142,7 +142,7 @@ impl<'a> Reader<'a> {
     /// Takes a varint in its shortest form.
     #[inline]
     pub fn varint(&mut self) -> Result<u64, Malformed> {
-        // Most varints are one byte, and this path is small enough to be inlined into the loops over cells.
+        // Most varints are one byte, and this path is small enough to be inlined into the loops over a record's cells.
         match self.rest {
             [byte @ ..0x80, rest @ ..] => {
                 self.rest = rest;
@@ -172,7 +172,8 @@ impl<'a> Reader<'a> {
         Err(self.malformed())
     }
 
-    /// Takes a varint that counts items of at least one byte each, so it can't exceed the number of remaining bytes.
+    /// Takes a varint that gives the number of items that follow. Each item needs at least one byte, so a count above
+    /// the number of remaining bytes is rejected.
     #[inline]
     pub fn count(&mut self) -> Result<usize, Malformed> {
         self.bounded(self.rest.len() as u64)

@@ -41,7 +41,7 @@ impl IdKey {
         Self(bytes)
     }
 
-    /// The secret itself, for wrapping only.
+    /// Returns the raw key bytes. Use them only to wrap (encrypt) the key.
     pub const fn expose(&self) -> &[u8; 32] {
         &self.0
     }
@@ -118,7 +118,7 @@ fn tag_bytes(tag: &hmac::Tag) -> [u8; 32] {
     out
 }
 
-/// All id functions of one source.
+/// The keyed hash functions that compute all ids and digests of one source.
 #[derive(Clone)]
 pub struct IdFunctions {
     profile: CipherSuite,
@@ -192,7 +192,8 @@ impl IdFunctions {
         SchemaDigest(self.schema.digest(canonical))
     }
 
-    /// The border hash of a key at one tree level (0 for leaves). A leaf or node ends at the smallest hash in a window.
+    /// The hash of a record key that decides the borders at one level of the Merkle tree (0 for leaves). A leaf or node
+    /// ends at the key with the smallest hash in a window of consecutive keys.
     #[inline]
     pub fn border(&self, level: u8, key: &[u8]) -> u64 {
         let mut hasher = SipHasher24::new_with_key(&self.border);
@@ -201,7 +202,7 @@ impl IdFunctions {
         hasher.finish()
     }
 
-    /// The secret from which the chunk splitter derives its table.
+    /// The secret from which content-defined chunking derives the lookup table of its rolling hash.
     pub const fn splitter_key(&self) -> &[u8; 32] {
         &self.splitter
     }

@@ -17,7 +17,7 @@ macro_rules! codes {
             /// All codes, ascending.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
-            /// The number after `SR`.
+            /// The numeric part of the error code, such as 31 for `SR0031`.
             pub const fn number(self) -> u16 {
                 match self { $(Self::$name => $number,)* }
             }

@@ -25,7 +25,7 @@ const MISSING_FILE_LEN: u64 = u64::MAX;
 const FIRST_REQUEST_KIND: u8 = 33;
 const PIECE: u8 = 101;
 
-/// A file of a source.
+/// Identifies one of a source's files in a depot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     /// The format file of the source's depot.
@@ -121,7 +121,7 @@ impl FetchRequest {
         head.kind >= FIRST_REQUEST_KIND && head.kind < FIRST_REQUEST_KIND + 4
     }
 
-    /// Appends the frame.
+    /// Appends this request to `out` as a frame.
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::Open(source) => framed(out, FIRST_REQUEST_KIND, |out| out.extend_from_slice(&source.0)),
@@ -141,7 +141,7 @@ impl FetchRequest {
         }
     }
 
-    /// Reads the content of a frame.
+    /// Decodes a request from a frame's header and content.
     pub fn decode(head: FrameHead, content: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(content, "reader request");
         let question = match head.kind {
@@ -163,7 +163,8 @@ impl FetchRequest {
 }
 
 impl FetchResponse {
-    /// Appends the frame. A piece has at most [`DATA_BYTES_MAX`] bytes, and a list at most [`LISTED_MAX`] entries.
+    /// Appends this response to `out` as a frame. A `Piece` has at most [`DATA_BYTES_MAX`] bytes, and a list at most
+    /// [`LISTED_MAX`] entries.
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::Ready => framed(out, 97, |_| {}),
@@ -189,7 +190,7 @@ impl FetchResponse {
         }
     }
 
-    /// Reads the content of a frame.
+    /// Decodes a response from a frame's header and content.
     pub fn decode(head: FrameHead, content: Vec<u8>) -> Result<Self, Malformed> {
         let mut reader = Reader::new(&content, "response to a reader");
         let answer = match head.kind {

@@ -72,7 +72,7 @@ impl ObjectKind {
         self as u8
     }
 
-    /// Whether this kind matches the type of the id.
+    /// Whether an object of this kind can have this type of id. For example, full and delta leaves need a leaf id.
     pub const fn fits(self, id: &ObjectId) -> bool {
         matches!(
             (self, id),
@@ -93,7 +93,7 @@ pub struct Object<'a> {
     pub body: &'a [u8],
 }
 
-/// A decrypted and decompressed frame, with its objects indexed by slot.
+/// A decrypted and decompressed frame, with its objects indexed by their position in the frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     plain: Vec<u8>,
@@ -118,7 +118,7 @@ impl Frame {
         Ok(Self { plain, slots })
     }
 
-    /// The object in a slot.
+    /// The object at index `slot` of the frame.
     pub fn object(&self, slot: u32) -> Option<Object<'_>> {
         let (kind, range) = self.slots.get(usize::try_from(slot).ok()?)?;
         Some(Object { kind: *kind, body: self.plain.get(range.clone())? })

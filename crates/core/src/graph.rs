@@ -1,4 +1,5 @@
-//! The graph of references between records: finds a record's targets, and the records that refer to it.
+//! The graph of references between records: finds the records that a record refers to (its targets), and the records
+//! that refer to it.
 //!
 //! This module is pure. Records are passed as canonical bytes, so they can come from a snapshot or from a live
 //! database. Nothing is written, and targets are not assumed to exist.

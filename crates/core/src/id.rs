@@ -109,7 +109,7 @@ id!(
     16
 );
 id!(
-    /// A tenant in one home jurisdiction, whose keys encrypt a source. Random.
+    /// Identifies the home domain whose keys encrypt a source. A domain is one tenant in one jurisdiction. Random.
     DomainId,
     16
 );
@@ -134,7 +134,8 @@ id!(
     16
 );
 id!(
-    /// The host or hosts that several sources put load on. Opaque, so that only the operator knows the host names.
+    /// Identifies the database host or hosts that several sources share, for limiting concurrent runs. Opaque, so that
+    /// only the operator knows the host names.
     HostGroup,
     16
 );
@@ -169,7 +170,7 @@ id!(
     32
 );
 id!(
-    /// Keyed hash over tree parameters, schema digest and top of one class.
+    /// Keyed hash over one class's tree parameters, its schema digest, and the top node or leaf of its Merkle tree.
     ClassRoot,
     32
 );
@@ -229,7 +230,7 @@ id!(
     32
 );
 id!(
-    /// Identifies the required key: a prefix of a public key's hash, or of a secret key's check value.
+    /// Identifies a key without revealing it: a prefix of a public key's hash, or of a secret key's check value.
     KeyId,
     8
 );
@@ -272,7 +273,7 @@ impl fmt::Display for ObjectId {
 }
 
 id!(
-    /// The first bytes of an object's id. Several objects may share one; readers recompute the full id.
+    /// The first bytes of an object's id. Several objects may share this prefix, so readers recompute the full id.
     Hint,
     6
 );

@@ -1,7 +1,7 @@
 //! Incidents: misbehaviour of an agent or a depot that another component of the cluster observed.
 //!
 //! An incident is an unverified report. It is written to the audit log, and no decision depends on it. The order of the
-//! variants is part of the coordinator's log format.
+//! variants is part of the coordinator's Raft log format.
 
 use std::fmt;
 
@@ -13,19 +13,19 @@ use crate::id::{AgentId, DepotId, SourceId};
 /// The kind of misbehaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum IncidentKind {
-    /// The suspect sent a coordinator member a request that it is not authorised to make.
+    /// An agent or depot sent a coordinator member a request that the sender is not authorised to make.
     RefusedCall,
-    /// A depot aborted or rejected the suspect's upload.
+    /// A depot aborted or rejected an upload from the reported host.
     RefusedUpload,
-    /// A depot rejected the suspect's read request.
+    /// A depot rejected a read request from the reported host.
     RefusedReading,
-    /// The suspect's snapshot has a time in the future, or before that of its predecessor.
+    /// The reported host's snapshot is dated in the future, or before the preceding snapshot.
     FalseTime,
-    /// The suspect's receipt does not match the packs that it was sent.
+    /// A depot's receipt does not match the packs that were sent to the depot.
     FalseReceipt,
-    /// The suspect returned data that differs from what the cluster committed.
+    /// A depot returned data that differs from what the cluster committed.
     FalseCopy,
-    /// The suspect does not return bytes that it signed a receipt for.
+    /// A depot does not return bytes that it signed a receipt for.
     MissingCopy,
 }
 

@@ -44,7 +44,7 @@ pub enum BadQuantity {
     /// Not a duration.
     #[error("not a duration: write it as 90s, 15m, 1.5h, 2 days or 1w")]
     Duration,
-    /// A duration that must be whole minutes.
+    /// The duration is not a whole number of minutes, which the setting requires.
     #[error("only whole minutes are allowed")]
     Minutes,
 }
@@ -80,7 +80,7 @@ pub fn minutes_or_duration(text: &str) -> Result<u64, BadQuantity> {
     if seconds.is_multiple_of(60) { Ok(seconds / 60) } else { Err(BadQuantity::Minutes) }
 }
 
-/// Reads a number, or a text with a unit.
+/// A serde visitor that accepts a plain number, or a string with a unit.
 struct Quantity {
     expected: &'static str,
     parse: fn(&str) -> Result<u64, BadQuantity>,

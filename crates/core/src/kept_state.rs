@@ -7,8 +7,9 @@
 //!   rows                to the end, a Zstandard frame with a checksum
 //! ```
 //!
-//! Numbers are big-endian. This module is for components that store such files but can't interpret their rows. It reads
-//! the cluster's identity and the last log index. Only the coordinator interprets the other header fields.
+//! Numbers are big-endian. This module is for components that store such files but can't interpret the coordinator's
+//! state rows in them. It reads the cluster's identity and the last Raft log index. Only the coordinator interprets the
+//! other header fields.
 
 use std::io::{self, BufReader, Read, Write};
 
@@ -22,7 +23,8 @@ const MAGIC: &[u8; 16] = b"strongroom-state";
 const VERSION: u8 = 1;
 /// Maximum length of the header, which holds only ids and numbers.
 const HEADER_BYTES_MAX: usize = 4_096;
-/// The largest zstd window that a reader of the rows allows, as a power of two: the writer's window plus a margin.
+/// The base-2 logarithm of the largest zstd window that is accepted when a coordinator state backup is decompressed. It
+/// is the writer's window plus a margin.
 pub const WINDOW_LOG_MAX: u32 = 23;
 
 /// Why a file is not a valid state backup.
@@ -40,19 +42,19 @@ pub enum KeptStateError {
         /// The file's version.
         version: u8,
     },
-    /// The header is invalid, or data follows the rows.
+    /// The header is invalid, or the file has extra data after the compressed state rows.
     #[error("the header of the state is damaged")]
     Damaged,
 }
 
-/// Identifies a state backup: its cluster and log position.
+/// Identifies a backup of the coordinator's state by its cluster and Raft log position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StateBackupHeader {
     /// The cluster's id.
     pub cluster: [u8; 16],
-    /// The cluster's epoch, which increases each time a new cluster is forced.
+    /// The cluster epoch, which increases with each recovery by `--force-new-cluster`.
     pub epoch: u64,
-    /// The index of the last log entry that the state includes.
+    /// The index of the last Raft log entry that the state backup includes.
     pub index: u64,
 }
 
@@ -88,7 +90,8 @@ pub fn write_header(out: &mut dyn Write, json: &[u8]) -> Result<(), KeptStateErr
     Ok(out.write_all(json)?)
 }
 
-/// Reads the magic, version and header, and returns the header's JSON. The rows remain unread.
+/// Reads the magic, version and header of a state backup, and returns the header's JSON. The state rows that follow
+/// remain unread.
 pub fn read_header(from: &mut dyn Read) -> Result<Vec<u8>, KeptStateError> {
     let mut start = [0; MAGIC.len() + 1];
     from.read_exact(&mut start).map_err(|_| KeptStateError::Foreign)?;
@@ -110,8 +113,8 @@ pub fn read_header(from: &mut dyn Read) -> Result<Vec<u8>, KeptStateError> {
     Ok(json)
 }
 
-/// Reads a whole file, and checks its header and that its rows are neither truncated nor corrupt. Only the coordinator
-/// can validate the rows' contents.
+/// Reads a whole state backup. Checks its header, and that the compressed state rows are neither truncated nor corrupt.
+/// Only the coordinator can validate the rows' contents.
 pub fn read_to_end(mut from: impl Read) -> Result<StateBackupHeader, KeptStateError> {
     let state = StateBackupHeader::of_header(&read_header(&mut from)?)?;
     let mut rows = zstd::Decoder::with_buffer(BufReader::new(from))?.single_frame();

@@ -5,10 +5,10 @@
 //!   53 52 4d 41 4e 49 0d 0a     clear                 AES-256-GCM under its own data key
 //! ```
 //!
-//! The head holds opaque ids, roots, sizes and the list of required packs, as a difference from its predecessor. That
-//! is enough to rebuild a catalogue and to collect garbage without any key. The head is signed with the source's key
-//! and chained by sequence number and hash. Names, schemas and per-class counts are in the body, whose hash is in the
-//! head.
+//! The head holds opaque ids, roots, sizes and the list of required packs, which is stored as a difference from the
+//! previous manifest's list. That is enough to rebuild a catalogue and to collect garbage without any key. The head is
+//! signed with the source's key and chained by sequence number and hash. Names, schemas and per-class counts are in the
+//! body, whose hash is in the head.
 //!
 //! ```text
 //!   bytes ──parse──► UnverifiedManifest ──verify(signers, predecessor)──► VerifiedManifest ──open_body(keys)──► body
@@ -69,16 +69,16 @@ pub enum ManifestError {
     /// The head is signed by a key that is not registered for the source.
     #[error("the manifest is signed by key {signer}, which is not registered for its source")]
     UnknownSigner {
-        /// The key that the head names.
+        /// The signing key that the manifest's head names.
         signer: KeyId,
     },
     /// The signature does not match the head.
     #[error("the manifest's signature does not match key {signer}")]
     BadSignature {
-        /// The key that the head names.
+        /// The signing key that the manifest's head names.
         signer: KeyId,
     },
-    /// The head does not follow its predecessor.
+    /// The manifest's sequence number or previous-head hash does not match the preceding manifest.
     #[error(
         "manifest {found} does not follow its predecessor: expected sequence {expected} and the predecessor's hash"
     )]
@@ -88,7 +88,8 @@ pub enum ManifestError {
         /// The sequence number of the head.
         found: u64,
     },
-    /// The head drops a pack that no earlier head added, or adds a pack again.
+    /// The manifest's changes to the list of required packs are inconsistent: it removes a pack that is not on the
+    /// list, or adds a pack that already is.
     #[error("the manifest's list of packs does not continue its predecessor's at pack {pack}")]
     BrokenPackList {
         /// The inconsistent pack.
@@ -106,7 +107,7 @@ pub enum ManifestError {
         /// The part in which the damage was detected.
         what: &'static str,
     },
-    /// The recipient, signing key and scope do not use the same cipher suite.
+    /// The encryption key, the signing key and the manifest's `Scope` do not all use the same cipher suite.
     #[error("the keys belong to a different format profile")]
     WrongProfile,
     /// The body is longer than readers accept.
@@ -127,7 +128,7 @@ pub enum ManifestError {
     /// The body is a delta against a manifest that is not available.
     #[error("it is stored as a difference from manifest {sequence}, which is missing or damaged")]
     MissingBase {
-        /// The sequence number of that manifest.
+        /// The sequence number of the unavailable base manifest.
         sequence: u64,
     },
 }

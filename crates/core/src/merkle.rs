@@ -1,19 +1,19 @@
 //! Unkeyed hashes: Merkle roots over ciphertext, hashes of plaintext heads, and ids of public data.
 //!
 //! BLAKE3 suite: the BLAKE3 hash of the bytes. It is itself the root of a binary tree over 1 KiB chunks, so any range
-//! can later be proven with a path. FIPS suite: the SHA-256 tree of RFC 6962 over blocks of 64 KiB. A leaf is
+//! can later be proven with a Merkle path. FIPS suite: the SHA-256 tree of RFC 6962 over blocks of 64 KiB. A leaf is
 //! `SHA-256(00 ‖ block)` and a node is `SHA-256(01 ‖ left ‖ right)`. The left subtree has the largest power of two of
 //! blocks that leaves the right subtree non-empty. Empty input hashes to `SHA-256("")`.
 //!
-//! None of these is a secret or a content id. Content ids are keyed ([`crate::digest`]), since an unkeyed hash would
-//! let an attacker confirm guessed content.
+//! None of these hashes is a secret or a content id. Content ids are keyed ([`crate::digest`]), since an unkeyed hash
+//! would let an attacker confirm guessed content.
 
 use aws_lc_rs::digest;
 
 use crate::digest::CipherSuite;
 use crate::id::MerkleRoot;
 
-/// Bytes under one leaf of the SHA-256 tree.
+/// The number of input bytes that one leaf of the SHA-256 Merkle tree covers.
 pub const MERKLE_BLOCK_BYTES: usize = 64 * 1024;
 
 /// The root of a whole message.
@@ -72,7 +72,8 @@ impl MerkleHasher {
     }
 }
 
-/// An incremental tree: complete subtrees of decreasing size, and the current partial block.
+/// The state of an incremental SHA-256 Merkle tree: the hashes of complete subtrees of decreasing size, and the current
+/// partial block.
 struct Sha256Tree {
     block: Option<digest::Context>,
     filled: usize,

@@ -8,7 +8,7 @@ use crate::error::Code;
 use crate::id::BlobId;
 use crate::tree::reader::PartSource;
 
-/// A source of tree leaves, nodes and blobs.
+/// Provides read access to stored tree leaves, nodes and blobs.
 pub trait ObjectStore: PartSource + Sync
 where
     Self::Error: std::error::Error + Send + Sync + 'static,

@@ -74,7 +74,7 @@ pub enum PackError {
         /// The quantity that exceeds its limit.
         what: &'static str,
     },
-    /// The recipient's key uses a different cipher suite than the pack.
+    /// The key that should wrap the pack's data key belongs to a different cipher suite than the pack.
     #[error("the key belongs to a different format profile")]
     WrongProfile,
     /// Encryption failed.
@@ -133,7 +133,8 @@ impl Part {
         }
     }
 
-    /// Frames count from zero; the other parts take the highest numbers, which no frame reaches.
+    /// The number that goes into this part's nonce and associated data. Frames count from zero. The footer, padding and
+    /// trailer take the three highest numbers, which no frame reaches.
     const fn number(self) -> u64 {
         match self {
             Self::Frame(number) => number as u64,

@@ -1,4 +1,5 @@
-//! Profiles: declarative descriptions of a product, and their application to the classes of a source.
+//! Profiles: declarative descriptions of the product that uses a source's database, and how they apply to the source's
+//! classes.
 //!
 //! This module is pure: it takes a profile as a parsed document, and a source as the schemas of its classes. A class is
 //! excluded from a snapshot only if a rule selects it by name or pattern. If an included class has a declared foreign

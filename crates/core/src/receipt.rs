@@ -6,8 +6,8 @@
 //! ```
 //!
 //! This module defines the signed bytes; numbers are big-endian. One receipt covers all packs of one upload in one
-//! depot. It includes each pack's ciphertext root, so that possession can later be challenged with Merkle paths. The
-//! caller chooses the depot's signing key and decides how far to trust a receipt.
+//! depot. It includes each pack's ciphertext root, so that the depot can later be asked to prove with Merkle paths that
+//! it still holds the pack. The caller chooses the depot's signing key and decides how far to trust a receipt.
 
 use crate::digest::CipherSuite;
 use crate::id::{DepotId, MerkleRoot, PackId, SourceId};
@@ -25,11 +25,11 @@ pub struct Receipt {
     pub depot: DepotId,
     /// The source that the packs belong to.
     pub source: SourceId,
-    /// The epoch of the upload that delivered the packs.
+    /// The upload epoch (not a key epoch) in which the depot received the packs.
     pub epoch: u64,
     /// The number of packs.
     pub count: u32,
-    /// The root over the packs: [`packs_root`].
+    /// The Merkle root over the packs' ids and ciphertext roots; see [`packs_root`].
     pub root: MerkleRoot,
 }
 
@@ -43,12 +43,13 @@ pub fn packs_root(profile: CipherSuite, packs: &[(PackId, MerkleRoot)]) -> Merkl
     hasher.finish()
 }
 
-/// A reserved sequence number, which no manifest has because chains start at 1. With a receipt for this number, a depot
-/// declares that it sends receipts for the source's manifests.
+/// A reserved manifest sequence number; real numbers start at 1. A depot sends a receipt for this number to announce
+/// that it issues receipts for the source's manifests, and not only for packs.
 pub const CONFIRMS_MANIFESTS: u64 = 0;
 
-/// The entry by which a receipt names a manifest instead of a pack. Its id is derived from the source and the sequence
-/// number, so coordinators of every release store it like the copy of a pack that no snapshot lists.
+/// A pseudo pack id and root by which a receipt can list a manifest. Both are derived from the source and the
+/// manifest's sequence number. Coordinators of every release can store this entry, because it looks like a pack that no
+/// snapshot lists.
 pub fn manifest_entry(source: SourceId, sequence: u64) -> (PackId, MerkleRoot) {
     let hash = labelled_hash(CipherSuite::Blake3, "manifest", &[&source.0[..], &sequence.to_be_bytes()].concat());
     (PackId(hash.first_chunk().copied().unwrap_or_default()), MerkleRoot(hash))

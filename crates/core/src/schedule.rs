@@ -7,18 +7,19 @@
 //!                             └ each source is evaluated: ready │ waiting, with a reason and a time │ refused
 //! ```
 //!
-//! This module is stateless. The history is in the views (one `SourceView` per source), and the leader writes the
-//! plan's decisions to the log before any run starts. If a leader fails, its plan is computed again.
+//! This module is stateless. Each source's run history is passed in as a `SourceView`, and the leader writes the plan's
+//! decisions to the Raft log before any run starts. If a leader fails, its plan is computed again.
 //!
 //! Two measures of time are kept separate. *Durations* (overdue time, backoff, run time) use cluster time. *Calendars*
 //! (windows, blackouts and scheduled times, which are called *slots*) necessarily use the wall clock. A jump of the
 //! wall clock can only make a run early or late:
 //!
-//! - A period is started at most `attempts_max` times, and never again after a success.
-//! - A source's periods only increase, so a clock that goes back repeats none of them.
+//! - The run for one period (one slot of the schedule) is started at most `attempts_max` times, and never again after a
+//!   success.
+//! - A source's period numbers only increase, so a clock that goes back repeats none of them.
 //! - A clock that jumps ahead causes one run, and a count of the missed periods.
-//! - A clock that was ahead and is corrected does not stall a source. Slots then count from its last start, which is
-//!   mapped to the corrected clock through cluster time.
+//! - A clock that was ahead and is corrected does not stall a source. Slots then count from the start of the source's
+//!   last run, which is mapped to the corrected clock through cluster time.
 
 mod caps;
 mod due;

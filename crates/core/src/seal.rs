@@ -52,7 +52,7 @@ pub enum SealError {
     /// The key that the ciphertext needs is not available.
     #[error("encrypted with key {needed}, which is not available")]
     WrongKey {
-        /// The key that would decrypt it.
+        /// The key that would decrypt the ciphertext.
         needed: KeyId,
     },
     /// The key is right but authentication failed: the ciphertext was modified, or belongs to other data.

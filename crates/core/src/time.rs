@@ -18,7 +18,7 @@ pub use self::ClusterTimeMs as AccruedMs;
 pub struct WallTime(pub i64);
 
 impl WallTime {
-    /// Parses a time with its offset, as databases and documents write it; `None` if the text is invalid.
+    /// Parses a timestamp with a UTC offset, as databases and documents write it; `None` if the text is invalid.
     pub fn parse(text: &str) -> Option<Self> {
         text.parse().ok().map(|stamp: jiff::Timestamp| Self(stamp.as_microsecond()))
     }
@@ -52,7 +52,7 @@ impl ClusterTimeMs {
         self.0.saturating_sub(earlier.0)
     }
 
-    /// The time that many milliseconds later.
+    /// The time `ms` milliseconds later.
     #[must_use]
     pub const fn after(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))
@@ -69,7 +69,7 @@ pub struct Interval {
 }
 
 impl Interval {
-    /// The shortest interval that contains both.
+    /// The shortest interval that contains both `self` and `other`.
     #[must_use]
     pub fn hull(self, other: Self) -> Self {
         Self { lo: self.lo.min(other.lo), hi: self.hi.max(other.hi) }
@@ -80,24 +80,25 @@ impl Interval {
         self.hi < other.lo || other.hi < self.lo
     }
 
-    /// Its length.
+    /// The length of the interval.
     pub const fn width(self) -> Duration {
         Duration::from_micros(self.hi.0.saturating_sub(self.lo.0).unsigned_abs())
     }
 
-    /// How far a clock that reads `wall` is ahead of the true time, and the error bound of that offset, in
-    /// microseconds.
+    /// Returns how far the clock reading `wall` is ahead of this interval's midpoint, which estimates the true time.
+    /// Also returns the error bound of that offset. Both values are in microseconds.
     pub const fn ahead(self, wall: WallTime) -> (i64, u64) {
         (wall.0.saturating_sub(self.middle().0), self.hi.0.abs_diff(self.lo.0).div_ceil(2))
     }
 
-    /// Its midpoint.
+    /// The midpoint of the interval.
     pub const fn middle(self) -> WallTime {
         WallTime(self.lo.0.saturating_add(self.hi.0.saturating_sub(self.lo.0) / 2))
     }
 }
 
-/// A reading of a monotonic clock: nanoseconds since an origin that only readings of the same boot share.
+/// A reading of a monotonic clock, in nanoseconds since the clock's origin. Readings are comparable only if they were
+/// taken during the same boot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MonotonicTime(u64);
 

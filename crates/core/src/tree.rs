@@ -12,8 +12,8 @@
 //!
 //! A *part* is a leaf or a node. Equal records give equal roots, regardless of history: borders come from keyed hashes
 //! of keys ([`cutter`]), and ids from contents ([`leaf`], [`node`]). A part's stored *form*, full or a delta against an
-//! earlier generation ([`delta`], [`lineage`]), does not affect any id. A reader recomputes every id and trusts no
-//! stored data ([`reader`]).
+//! earlier version ([`delta`], [`lineage`]), does not affect any id. A reader recomputes every id and trusts no stored
+//! data ([`reader`]).
 
 pub mod block;
 pub mod cutter;

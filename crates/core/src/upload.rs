@@ -8,11 +8,12 @@
 //!
 //! A lane is one connection of an upload. It can be any ordered, bidirectional byte stream: a QUIC stream, a TLS
 //! connection or an in-memory pipe. An upload may have several connections, and survives the loss of any of them. When
-//! one breaks, the sender does not know which data arrived, so it queries the depot and resumes from there.
+//! a connection breaks, the sender does not know which data arrived, so it queries the depot and resumes from there.
 //!
 //! This module defines the wire format and both ends' state machines, which use no clock, socket or file. The peer is
 //! authenticated before the first frame, and the caller decides whether an agent may upload packs for a source. The
-//! depot responds only about the upload's own source. `docs/spec/wire-protocol.md` specifies the frames byte for byte.
+//! depot's responses cover only the source that the upload belongs to. `docs/spec/wire-protocol.md` specifies the
+//! frames byte for byte.
 
 mod check;
 mod frame;
@@ -34,6 +35,7 @@ pub use self::{
     UploadItem as Load, UploadProgress as Course,
 };
 
-/// Identifies a connection of an upload, at one end. A connection that was opened later has a higher number.
+/// Identifies a connection of an upload. The id is local to the sender or the receiver. A connection that was opened
+/// later has a higher number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LaneId(pub u64);

@@ -6,9 +6,9 @@
 //! ```
 //!
 //! This module decides which members are queried and when; [`strongroom_core::clock`] computes the estimate. Each round
-//! opens a connection to every member and closes it again, because a member has connection slots for ten thousand
-//! hosts, but not for all hosts at every member at once. This host may be unable to tell whether a certificate has
-//! expired, so these connections carry only time queries.
+//! opens a connection to every member and closes it again. A member has connection slots for ten thousand hosts, which
+//! is not enough for all hosts to stay connected to every member. Without the true time, this host can't tell whether a
+//! certificate has expired. These connections therefore skip that check, and carry only time queries.
 
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -29,18 +29,20 @@ use crate::{HostError, Transport};
 
 /// Interval between readings of the machine's clocks.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval between rounds of queries. In that time the error interval grows by at most 6 ms.
+/// Interval between rounds of time queries to the members. Between two rounds, the uncertainty of the time estimate
+/// grows by at most 6 ms.
 const ROUND_INTERVAL: Duration = Duration::from_mins(1);
-/// The initial retry delay while the time is unknown. It doubles with each attempt.
+/// The initial delay before the members are queried again while the true time is unknown. The delay doubles with each
+/// attempt.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
-/// The number of queries per member in a round. The fastest response counts.
+/// The number of time queries sent to each member in a round. The response with the shortest round trip is used.
 const QUERIES_PER_ROUND: usize = 4;
 /// The maximum number of members that are queried.
 const MEMBERS_MAX: usize = 9;
-/// The timeout for one member, including the connection.
+/// The timeout for connecting to one member and querying its time.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The corrected time on this host. Clones share the estimate.
+/// A clock that gives this host's corrected time. Clones share one estimate of the true time.
 #[derive(Clone)]
 pub struct CorrectedClock {
     machine: Arc<dyn Clock>,
@@ -48,7 +50,8 @@ pub struct CorrectedClock {
 }
 
 impl CorrectedClock {
-    /// Corrects a machine's clocks with estimates that were made on that machine.
+    /// Creates a clock that corrects the readings of `machine` with `estimate`. The estimates must have been made on
+    /// the same machine.
     pub const fn new(machine: Arc<dyn Clock>, estimate: watch::Receiver<Estimate>) -> Self {
         Self { machine, estimate }
     }
@@ -59,13 +62,13 @@ impl CorrectedClock {
         (now, self.estimate.borrow().at(&now))
     }
 
-    /// The offset of the machine's wall clock ahead of the true time, and its error bound, in microseconds.
+    /// How far the machine's wall clock is ahead of the true time, and the error bound of that offset, in microseconds.
     pub fn ahead(&self) -> Option<(i64, u64)> {
         let (now, interval) = self.now();
         interval.ok().map(|interval| interval.ahead(now.wall))
     }
 
-    /// The newest estimate. It changes each second.
+    /// A channel with the newest estimate of the true time, which is updated each second.
     pub const fn estimate(&self) -> &watch::Receiver<Estimate> {
         &self.estimate
     }
@@ -100,7 +103,7 @@ impl ClockProbe {
         CorrectedClock::new(Arc::clone(&self.machine), self.estimate.subscribe())
     }
 
-    /// Keeps the estimate up to date. Never returns.
+    /// Keeps the estimate of the true time up to date. Never returns.
     pub async fn keep(mut self) {
         let (mut next, mut retry_delay) = (self.machine.monotonic(), RETRY_DELAY_MIN);
         loop {
@@ -147,7 +150,7 @@ impl ClockProbe {
         }
     }
 
-    /// Publishes the estimate, and returns whether the time is known.
+    /// Sends the current time estimate to the subscribers, and returns whether the true time is known.
     fn publish(&mut self) -> bool {
         let estimate = self.keeper.estimate();
         self.estimate.send_replace(estimate);

@@ -1,3 +1,3 @@
-//! The paths of earlier releases.
+//! Keeps the import paths of earlier releases working.
 
 pub use crate::enrolment_client as desk;

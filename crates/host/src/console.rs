@@ -1,4 +1,5 @@
-//! The state of a console that shares a process with a host's roles: its threads, and whether it has failed.
+//! The state of a web console that runs in the same process as a host's coordinator, depot or agent: which threads
+//! belong to the console, and whether it has failed.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -9,8 +10,8 @@ pub const WORKER_NAME: &str = "console-worker";
 
 static PROBLEM: Mutex<Option<Problem>> = Mutex::new(None);
 
-/// Whether this is a console thread. An unnamed thread inherits the kernel's name of the thread that started it, so
-/// this includes a page's parallel readers.
+/// Whether the current thread belongs to the web console. This includes the unnamed threads that a console page starts
+/// for parallel reads, because they inherit their parent's thread name in the kernel.
 pub fn is_worker() -> bool {
     match std::thread::current().name() {
         Some(name) => name == WORKER_NAME,
@@ -18,7 +19,7 @@ pub fn is_worker() -> bool {
     }
 }
 
-/// Sets or clears the cause of the console's failure. Returns whether it has changed.
+/// Sets or clears the cause of the console's failure. Returns whether the cause has changed.
 pub fn set_failure(cause: Option<&str>) -> bool {
     let problem = cause.map(|cause| Kind::CONSOLE_FAILED.problem(format!("its console does not work: {cause}")));
     std::mem::replace(&mut *PROBLEM.lock().unwrap_or_else(PoisonError::into_inner), problem.clone()) != problem

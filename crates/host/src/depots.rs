@@ -1,6 +1,6 @@
 //! Opens connections to depots, for uploading or reading packs.
 //!
-//! Before a connection is used, the peer must have authenticated as a depot, and as the expected one.
+//! Before a connection is used, the peer must have authenticated with the depot role and the expected depot id.
 
 use std::io;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ impl DepotDialer {
         Ok(Self(Dialer::new(tls.as_ref().clone(), clock).map_err(HostError::Socket)?))
     }
 
-    /// Uses BBR instead of CUBIC; see [`Dialer::with_bbr`].
+    /// Uses BBR congestion control instead of CUBIC; see [`Dialer::with_bbr`].
     #[must_use]
     pub fn with_bbr(self) -> Self {
         Self(self.0.with_bbr())

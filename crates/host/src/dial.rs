@@ -27,9 +27,10 @@ pub use self::ConnectionLimitReached as NoPlace;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval between keep-alive pings on an idle connection, and the timeout for the reply.
 pub type KeepAlive = (Duration, Duration);
-/// Fast keep-alive, for members and for clients that wait for a leader, which must detect a dead peer quickly.
+/// Fast keep-alive settings, which detect a dead peer quickly. Used by members, and by clients that wait for a leader.
 pub const OF_A_MEMBER: KeepAlive = (Duration::from_secs(2), Duration::from_secs(5));
-/// Slow keep-alive for all other clients, because ten thousand of them may ping the same member.
+/// Slow keep-alive settings, for clients that need not detect a dead peer quickly. Pings are infrequent because ten
+/// thousand clients may ping the same member.
 const SLOW_KEEP_ALIVE: KeepAlive = (Duration::from_secs(10), Duration::from_secs(5));
 
 /// The member aborted the handshake because it has no free connection slot.
@@ -94,14 +95,15 @@ pub async fn connect_to(
     let stream = connect(address, tls).await?.into_inner();
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let peer = PeerIdentity::of_connection(certificates).map_err(io::Error::other)?;
-    // The verifier checks region and trust domain. The subject id alone identifies a member, and is never reused.
+    // The TLS verifier has already checked the region and the trust domain. Comparing the subject id is enough to
+    // identify the member, because subject ids are never reused.
     if peer.id.role != Role::Coordinator || peer.id.subject != member {
         return Err(io::Error::other(WrongMember { found: peer.id, expected: member }));
     }
     Ok((stream, peer))
 }
 
-/// Connects over the streams that `connect` opens.
+/// Creates a gRPC channel to `address`, calling `connect` to open each underlying stream.
 pub async fn dial_through<C, F, S>(address: &str, connect: C) -> Result<Channel, DialError>
 where
     C: Fn(String) -> F + Send + 'static,

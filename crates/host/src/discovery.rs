@@ -10,19 +10,19 @@ use strongroom_proto::discovery::v1::discovery_client::DiscoveryClient;
 use crate::dial::dial;
 use crate::{Home, HostError, Transport};
 
-/// The file of the learned addresses, one per line.
+/// The name of the file that caches the member addresses reported by the cluster, one per line.
 pub const FILE: &str = "members";
 /// The timeout for one member's response.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// An upper bound on the number of members in a cluster.
 const MEMBERS_MAX: usize = 64;
 
-/// The addresses that the cluster reported last.
+/// The coordinator members' addresses, as the cluster last reported them.
 #[derive(Debug, Default)]
 pub struct LearnedMembers(Mutex<Vec<String>>);
 
 impl LearnedMembers {
-    /// The configured addresses, followed by the learned ones that are not among them.
+    /// Returns the `configured` member addresses, followed by any other addresses learned from the cluster.
     pub fn with(&self, configured: &[String]) -> Vec<String> {
         let learned = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         configured.iter().chain(learned.iter().filter(|address| !configured.contains(address))).cloned().collect()
@@ -43,7 +43,7 @@ pub async fn refresh(home: &Home, transport: &Transport, configured: &[String]) 
             Some(client.list_members(ListMembersRequest {}).await.ok()?.into_inner().addresses)
         };
         let Ok(Some(mut addresses)) = tokio::time::timeout(ANSWER_TIMEOUT, ask).await else { continue };
-        // A member that has just joined has an empty list.
+        // A member that has just joined returns an empty member list, so ask the next member.
         if addresses.is_empty() {
             continue;
         }

@@ -1,8 +1,9 @@
 //! Obtains the first certificate of an agent, a depot or an operator with a join token.
 //!
-//! The steps are: trust the root that the token pins; generate and save a key; spend the token with a request for the
-//! identity that the cluster names, or for a newly generated one; write the identity and the root. Only a renewal token
-//! replaces an existing identity. An interrupted enrolment is run again in the same directory with the same token.
+//! The steps are: trust the root certificate whose hash is in the token; generate and save a key; exchange the token
+//! for a certificate; write the identity and the root certificate. The certificate is requested for the id that the
+//! cluster assigns or, if it assigns none, for a newly generated id. Only a renewal token replaces an existing
+//! identity. An interrupted enrolment is run again in the same directory with the same token.
 
 use std::path::Path;
 
@@ -34,21 +35,21 @@ pub struct Enrolling {
 pub enum EnrollingParty {
     /// An agent.
     Agent {
-        /// Its name.
+        /// The agent's name in the cluster.
         name: String,
     },
     /// A depot.
     Depot {
-        /// Its name.
+        /// The depot's name in the cluster.
         name: String,
-        /// The address at which agents reach it.
+        /// The address at which agents reach the depot.
         address: String,
-        /// Its capacity, in bytes.
+        /// The depot's capacity, in bytes.
         capacity_bytes: u64,
-        /// The key that its receipts are signed with.
+        /// The public key that verifies the depot's receipts.
         key: Vec<u8>,
     },
-    /// An operator, under the name and with the roles that were registered.
+    /// An operator. The operator's name and roles are already registered in the cluster.
     Operator,
 }
 
@@ -83,13 +84,15 @@ pub async fn enrol(path: &Path, enrolling: Enrolling, machine: &Machine) -> Resu
     spend_token(&home, enrolling, None, machine).await
 }
 
-/// Replaces the identity in a directory, with a token that was created to renew it. Any other token stays unused.
+/// Replaces the identity in a directory, using a token that was created to renew that identity. Any other token is
+/// rejected without being spent.
 pub async fn enrol_again(path: &Path, enrolling: Enrolling, machine: &Machine) -> Result<Identity, HostError> {
     let home = Home::open(path)?;
     spend_token(&home, enrolling, Some(home.identity("")?.id()), machine).await
 }
 
-/// Whether a directory holds an identity whose grace period is over, so that it may need a token.
+/// Whether the directory's certificate has expired and is also past the grace period for renewal. The host may then
+/// need a new token.
 pub fn has_expired(home: &Home, machine: &Machine) -> bool {
     home.identity("").is_ok_and(|own| own.standing(machine.clock.wall()) == CertificateStatus::Expired)
 }
@@ -118,7 +121,8 @@ async fn spend_token(
     Ok(own)
 }
 
-/// The identity to request: the registered one, the one from an interrupted attempt, or a new one.
+/// Chooses the SPIFFE id for the certificate request. Prefers the id that the cluster has registered for the token,
+/// then the id saved by an interrupted enrolment, and otherwise generates a new id.
 fn requested_identity(
     home: &Home,
     description: &Description,
@@ -140,7 +144,7 @@ fn requested_identity(
     Ok(SpiffeId { trust_domain, region, role, subject })
 }
 
-/// The error for a location from the cluster that is not valid in a certificate.
+/// The error to report when the cluster returns a region, trust domain or identity that is not valid in a SPIFFE id.
 pub fn senseless_name(_: SpiffeError) -> HostError {
     HostError::Senseless { what: "the cluster returned a location that is not valid in a certificate" }
 }

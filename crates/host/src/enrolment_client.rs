@@ -1,7 +1,7 @@
 //! The client of the enrolment service, for hosts that have only a join token.
 //!
-//! It trusts only a server whose root certificate matches the token's pin. It sends the same request to the members in
-//! turn until one gives a final response.
+//! It trusts only a server whose root certificate matches the hash in the token. It sends the same request to the
+//! members in turn until a member returns success or an error that a retry can't fix.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -84,7 +84,8 @@ impl<'a> EnrolmentService<'a> {
         .await
     }
 
-    /// Sends the same request to the members in turn, until one gives a final response.
+    /// Sends the same request to the members in turn, until a member returns success or an error that a retry can't
+    /// fix.
     async fn request_with_retries<T>(
         &self,
         ask: impl AsyncFn(EnrolmentClient<Channel>) -> Result<Result<T, Failure>, tonic::Status>,
@@ -133,7 +134,7 @@ impl<'a> EnrolmentService<'a> {
         Ok(EnrolmentClient::new(dial_through(endpoint, connect).await?))
     }
 
-    /// The root certificate that the token pins, as a member presented it.
+    /// The root certificate that a member presented in the TLS handshake. It matches the hash in the join token.
     pub fn roots(&self) -> Result<TrustBundle, HostError> {
         let root = self.root.get().ok_or(HostError::Senseless { what: "no member presented its root certificate" })?;
         TrustBundle::new(std::slice::from_ref(root)).map_err(HostError::Roots)

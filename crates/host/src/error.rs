@@ -75,7 +75,7 @@ pub enum HostError {
     /// A socket can't be opened.
     #[error("failed to open a socket")]
     Socket(#[source] std::io::Error),
-    /// No member gave a final response.
+    /// No coordinator member accepted or definitely rejected the request in time.
     #[error("the cluster did not answer in time: {last}")]
     NoAnswer {
         /// The last error.
@@ -99,7 +99,7 @@ pub enum HostError {
 }
 
 impl HostError {
-    /// The stable code.
+    /// The stable code of the error.
     pub const fn code(&self) -> Code {
         match self {
             Self::NoFolder { .. } | Self::Disk { source: DiskError::NotFound { .. }, .. } => Code::NoMember,

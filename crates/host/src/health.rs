@@ -52,13 +52,13 @@ pub async fn serve(health: impl Health, listener: Option<TcpListener>) {
     std::future::pending::<()>().await;
 }
 
-/// Adds the time until this host's certificate expires. The metric is present even after expiry.
+/// Adds a metric for the time until this host's certificate expires. The metric is present even after expiry.
 pub fn put_certificate(page: &mut Page, transport: &Transport, clock: &dyn Clock) {
     let left = certificate_left(transport, clock).as_secs();
     page.put("strongroom_certificate_expires_seconds", "Time until the certificate expires; 0 once it has.", left);
 }
 
-/// Adds the clock offset and its error, if the true time is known.
+/// Adds metrics for this host's clock offset and the offset's error bound, if the true time is known.
 pub fn put_clock(page: &mut Page, clock: &CorrectedClock) {
     let Some((ahead_us, error_us)) = clock.ahead() else { return };
     page.put_micros(

@@ -1,8 +1,8 @@
 //! A daemon's directory: the locations of its files, and how they are written.
 //!
-//! Every file is written atomically, and only its owner can read it. Files that root writes belong to the directory's
-//! owner, so that the daemon can read them. A key and its certificates share one file, so that a crash never leaves a
-//! key with the wrong certificate.
+//! Every file is written atomically, and only its owner can read it. Files that the root user writes are given to the
+//! directory's owner, so that the daemon can read them. A key and its certificates share one file, so that a crash
+//! never leaves a key with the wrong certificate.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,14 +21,14 @@ use crate::{HostError, Transport};
 pub const ROOT: &str = "root.pem";
 /// The file of an identity's certificates and key.
 pub const IDENTITY: &str = "identity.pem";
-/// The file of a key whose certificate has been requested.
+/// The file that holds a new private key until its requested certificate arrives.
 const PENDING: &str = "pending.pem";
-/// The file that names the identity of the requested certificate.
+/// The file that holds the SPIFFE id for which a certificate has been requested.
 const PENDING_NAME: &str = "pending-name";
 const SETTINGS: &str = "config.toml";
 const DATA: &str = "data";
 
-/// The maximum size of these files.
+/// The maximum size of a file that `Home` reads, such as an identity or the settings.
 const FILE_BYTES_MAX: u64 = 256 * 1024;
 
 /// The directory of a member, an agent, a depot or an operator's identity.
@@ -124,8 +124,8 @@ impl Home {
         exists.map_err(|source| HostError::Disk { what: "the directory can't be read", source })
     }
 
-    /// The key for a certificate request: the saved pending key, or a new one, which is then saved. A retry after a
-    /// crash is therefore recognised by its key.
+    /// Returns the key for a certificate request. Reuses the key saved by an unfinished request, or else generates and
+    /// saves a new key. A retry after a crash therefore has the same key, by which the coordinator recognises it.
     pub fn pending(&self, folder: &str, id: SpiffeId) -> Result<PendingIdentity, HostError> {
         let path = join(folder, PENDING);
         let pending = match self.read_if_there(&path)?.map(Zeroizing::new) {
@@ -138,13 +138,13 @@ impl Home {
         Ok(pending)
     }
 
-    /// The identity for which the pending key's certificate is requested.
+    /// The SPIFFE id saved by an unfinished certificate request, if there is one.
     pub fn pending_name(&self, folder: &str) -> Result<Option<SpiffeId>, HostError> {
         let name = self.read_if_there(&join(folder, PENDING_NAME))?;
         Ok(name.and_then(|name| name.trim().parse().ok()))
     }
 
-    /// Removes the pending key and name, once the certificate has been received.
+    /// Removes the key and SPIFFE id that were saved for a certificate request, once the certificate has been received.
     pub fn forget_pending(&self, folder: &str) -> Result<(), HostError> {
         for name in [PENDING, PENDING_NAME] {
             match self.disk.remove(&join(folder, name)) {

@@ -1,6 +1,7 @@
 //! Reports the incidents that a host has observed to the audit log.
 //!
-//! Each report is made once. If the cluster does not accept it, it is only logged on this host, and blocks nothing.
+//! Each incident is reported once. If the cluster does not accept the report, the incident is only logged on this host,
+//! and no operation is blocked.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use crate::Members;
 /// The timeout of a report, which is long enough for a leader election.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The agent or depot with this identity. `None` for other roles, whose actions are authorised and audited anyway.
+/// Converts the identity of an agent or a depot into the suspect of an incident report. Returns `None` for other roles,
+/// whose actions are authorised and audited anyway.
 pub const fn suspect_of(id: &SpiffeId) -> Option<Suspect> {
     match id.role {
         Role::Agent => Some(Suspect::Agent(AgentId(id.subject.0))),

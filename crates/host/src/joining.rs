@@ -35,12 +35,13 @@ pub struct Joining {
 
 /// Reads the join token from the first line of a file, or of standard input for `-`.
 ///
-/// The commands that create a token print an explanation after it.
+/// Later lines are ignored, because the commands that create a token print an explanation after the token.
 pub fn read_token(path: &Path) -> Result<JoinToken, HostError> {
     JoinToken::from_text(&first_line(path)?).map_err(HostError::Token)
 }
 
-/// One role's credentials from a token of either format.
+/// The credentials with which a coordinator, depot or agent joins. They come from a plain join token, or from a host
+/// token, which bundles the tokens of several roles.
 pub struct RoleToken {
     /// The role's join token.
     pub token: JoinToken,
@@ -48,7 +49,8 @@ pub struct RoleToken {
     pub issuer: Option<Zeroizing<String>>,
 }
 
-/// Reads the token of a `coordinator`, `depot` or `agent`: its own, or a host's token that includes the role.
+/// Reads the join token for `role`, which is `coordinator`, `depot` or `agent`. The file holds either a plain join
+/// token, or a host token that includes a token for this role.
 pub fn read_role_token(path: &Path, role: &str) -> Result<RoleToken, HostError> {
     #[derive(serde::Deserialize)]
     struct Content {

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! This crate obtains, stores and renews a host's certificates, connects to members, measures the clock offset against
-//! them, and provides logging and health endpoints. It contains no logic of a member, an agent or a depot, and accepts
-//! only health connections.
+//! them, and provides logging and health endpoints. It contains no logic of a member, an agent or a depot, and listens
+//! only for requests to the health endpoints.
 
 pub mod clock;
 pub mod console;

@@ -1,7 +1,7 @@
 //! The client with which agents and depots send requests to the coordinator.
 //!
 //! It finds the leader, and retries a request until there is a final response or the timeout expires. Every request
-//! must therefore be idempotent, either by itself or through a session.
+//! must therefore be idempotent, or belong to a client session in which the coordinator detects duplicates.
 
 use std::any::Any;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,7 +32,8 @@ pub enum Unanswered {
     /// The coordinator rejected the request, and a retry would not help.
     #[error("the coordinator rejected the request: {} ({})", .0.message, .0.code)]
     Refused(Failure),
-    /// No final response arrived in time. The request may have taken effect.
+    /// The coordinator neither confirmed nor definitely rejected the request in time. The request may have taken
+    /// effect.
     #[error("the coordinator does not answer: {last}")]
     Silent {
         /// The last error.
@@ -49,7 +50,7 @@ pub enum Unanswered {
 }
 
 impl Unanswered {
-    /// The stable code.
+    /// The stable code of the error.
     pub const fn code(&self) -> Code {
         match self {
             Self::Refused(_) => Code::GroupRefused,
@@ -59,14 +60,15 @@ impl Unanswered {
     }
 }
 
-/// A coordinator in this process, which is open only while it is in use.
+/// A coordinator that runs inside this process. It is opened on demand, and closed when no caller is using it.
 #[async_trait]
 pub trait EmbeddedCoordinator: Send + Sync {
-    /// Opens the coordinator if necessary. It stays open until the second value is dropped.
+    /// Opens the coordinator if necessary, and returns a channel to it and a guard. The coordinator stays open until
+    /// the guard is dropped.
     async fn connect(&self) -> Result<(Channel, Box<dyn Any + Send>), Unanswered>;
 }
 
-/// The members of the coordinator.
+/// A client that sends requests to the coordinator's members.
 pub struct Members(Route);
 
 enum Route {
@@ -82,23 +84,24 @@ struct Remote {
     current: Mutex<(String, Option<Channel>)>,
 }
 
-/// The result of one attempt. The outer error is a transport failure; the inner one is the member's own failure.
+/// The result of one attempt at a request. The outer error is a transport failure; the inner error is a failure that
+/// the member returned.
 pub type AttemptResult<T> = Result<Result<T, Failure>, Status>;
 
 impl Members {
-    /// Members at these addresses.
+    /// Creates a client for the coordinator members at these addresses.
     pub fn new(transport: Arc<Transport>, addresses: Vec<String>) -> Self {
         let first = addresses.first().cloned().unwrap_or_default();
         Self(Route::Network(Remote { transport, addresses, current: Mutex::new((first, None)) }))
     }
 
-    /// The only member, in this process.
+    /// Creates a client for a single-member coordinator that runs inside this process.
     pub fn embedded(coordinator: Arc<dyn EmbeddedCoordinator>) -> Self {
         Self(Route::Embedded(coordinator))
     }
 
-    /// Sends a request to the leader, and retries until there is a final response or the timeout expires. A member in this
-    /// process gets one attempt, without a timeout.
+    /// Sends a request to the leader, and retries until the request succeeds, is definitely rejected, or exceeds
+    /// `time_limit`. If the coordinator runs inside this process, there is one attempt and no timeout.
     pub async fn ask<T, F>(
         &self,
         time_limit: Duration,

@@ -17,7 +17,8 @@ use crate::health::HealthSlot;
 pub struct Notify {
     socket: Option<(UnixDatagram, SocketAddr)>,
     watchdog: Option<Duration>,
-    /// Whether the process may keep running after the role that uses this notifier has stopped.
+    /// Whether this notifier belongs to one role (coordinator, depot or agent), which may stop while the process keeps
+    /// running.
     is_for_role: bool,
     health: HealthSlot,
 }
@@ -44,20 +45,20 @@ impl Notify {
         }
     }
 
-    /// Configures the notifier for a role that can be restarted within its process. The notifier then does not tell the
-    /// service manager when the role stops.
+    /// Configures the notifier for a role (coordinator, depot or agent) that can be restarted within its process. The
+    /// notifier then does not tell the service manager when the role stops.
     #[must_use]
     pub fn for_role(self) -> Self {
         Self { is_for_role: true, ..self }
     }
 
-    /// Configures the notifier for a role whose host serves its health.
+    /// Sets the `HealthSlot` through which the host's shared health port reaches this daemon's health checks.
     #[must_use]
     pub fn with_health(self, health: HealthSlot) -> Self {
         Self { health, ..self }
     }
 
-    /// The slot in which the role publishes its health.
+    /// The `HealthSlot` in which this daemon registers its health checks for the host's shared health port.
     pub fn health(&self) -> HealthSlot {
         self.health.clone()
     }
@@ -110,7 +111,7 @@ pub async fn told_to_stop() {
                 _ = interrupt.recv() => {}
             }
         }
-        // Without a handler, the signal's default action ends the process.
+        // A signal handler could not be installed. Wait forever, because the signal's default action ends the process.
         _ => std::future::pending().await,
     }
 }

@@ -1,5 +1,5 @@
-//! Problems that only a host itself can notice. Each daemon reports its current ones to the coordinator, and `status`
-//! turns them into findings.
+//! Problems that only a host itself can notice. Each daemon reports its current problems to the coordinator, and
+//! `status` turns them into findings.
 
 mod errors;
 mod volume;
@@ -12,19 +12,19 @@ pub use volume::{FULL_BELOW_BYTES, VolumeWatch};
 /// The coordinator's limits on the number of problems per host, and on the length of each text.
 const PROBLEMS_MAX: usize = 16;
 const TEXT_CHARS_MAX: usize = 400;
-/// How far a clock may be off, beyond the error of its measurement.
+/// The largest clock offset that is not reported as a problem, after the measurement's error bound is subtracted.
 const CLOCK_OFFSET_US_MAX: u64 = 5_000_000;
 
 /// A daemon that reports problems.
 pub trait Problems: Send + Sync {
-    /// Its problems at this moment.
+    /// The daemon's current problems.
     fn current(&self) -> Vec<Problem>;
 }
 
 /// A kind of problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kind {
-    /// The kind of its finding.
+    /// The name under which `status` reports this kind of problem as a finding.
     pub name: &'static str,
     /// What the operator should do.
     pub next: &'static str,
@@ -40,16 +40,16 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// An error in the log that has no other finding.
+    /// A logged error that no more specific kind of problem covers.
     HOST_ERROR = "host_error", "Read the cause in its log: journalctl -u 'strongroom*' -o cat | grep ERROR";
     /// A volume that will soon be full.
     VOLUME_LOW = "volume_low", "Free space on that volume, or enlarge it. `strongroom gc --plan` shows what backups can release.";
     /// A volume without space for a backup.
     VOLUME_FULL = "volume_full", "Free space on that volume, or enlarge it. Backups then resume by themselves. \
         The reserve is free_bytes_min in a depot's config.toml, and spool_free_bytes_min in an agent's.";
-    /// A wall clock that differs from the members'.
+    /// A host's wall clock that differs from the coordinator members' clocks.
     CLOCK_WRONG = "clock_wrong", "Check the time synchronisation of that host. See the offsets: strongroom status clocks";
-    /// A console whose identity is refused, or that has stopped.
+    /// A web console that has stopped, or whose operator identity the cluster refuses.
     CONSOLE_FAILED = "console_failed", "Check the operator of the console's `identity` with `strongroom operator ls`. \
         To enrol it again, see docs/operations/access.md. The host's log has the details.";
     /// A spool that is nearly full, or has old snapshots.
@@ -60,13 +60,13 @@ kinds! {
     SLOT_NOT_DROPPED = "slot_not_dropped", "The agent retries twice a minute. Its log has the cause, and the file to delete if the server is gone.";
     /// A depot that is near its configured capacity.
     CAPACITY_LOW = "capacity_low", "Raise capacity_bytes in its config.toml and restart it, or add a depot.";
-    /// A depot that can't check its copies, or can't record their damage.
+    /// A depot that can't check its copies of snapshots, or can't record the damage that it finds.
     CHECK_FAILED = "check_failed", "Check its storage and its log, and that all coordinator members are running and upgraded.";
     /// A scrub that is behind its schedule.
     SCRUB_LATE = "scrub_late", "Check the speed of its storage. To scrub at full speed, run on its host: strongroom depot scrub DIR";
     /// A depot that refuses many uploads.
     UPLOADS_REFUSED = "uploads_refused", "Read the reasons in its log, and the agents' failures with `strongroom runs`.";
-    /// A depot that gets no answer from another one.
+    /// A depot that gets no answer from another depot.
     PEER_UNREACHABLE = "peer_unreachable", "Check that the depots reach each other at the addresses in `strongroom depot ls`.";
 }
 
@@ -82,14 +82,15 @@ impl Kind {
     }
 }
 
-/// The problem of a clock with a measured offset, if that is too large.
+/// Returns a `CLOCK_WRONG` problem if the measured clock offset is too large, even allowing for the measurement error.
 pub fn of_clock(ahead_us: i64, error_us: u64) -> Option<Problem> {
     let (offset_us, direction) = (ahead_us.unsigned_abs(), if ahead_us > 0 { "ahead" } else { "behind" });
     (offset_us.saturating_sub(error_us) > CLOCK_OFFSET_US_MAX)
         .then(|| Kind::CLOCK_WRONG.problem(format!("its clock is {} s {direction}", offset_us / 1_000_000)))
 }
 
-/// A host's report, limited in size and without control characters.
+/// Sanitises the problems that a host reports: limits their number and the length of their texts, and removes control
+/// characters.
 pub fn bounded(problems: &[Problem]) -> Vec<Problem> {
     let clean = |text: &str| text.chars().filter(|c| !c.is_control()).take(TEXT_CHARS_MAX).collect();
     problems

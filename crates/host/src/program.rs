@@ -1,7 +1,8 @@
 //! Logging and exit handling that all binaries share.
 //!
-//! The log is human-readable on a terminal, and one JSON object per line otherwise. A run's lines carry its id in the
-//! agent that performs it, the depots that receive its packs, and the member that commits it.
+//! The log is human-readable on a terminal, and one JSON object per line otherwise. Log lines about a backup run carry
+//! the run's id on every host involved: the agent, the depots that receive the packs, and the member that commits the
+//! snapshot.
 
 mod repeats;
 
@@ -27,7 +28,7 @@ pub use self::ExitError as Ending;
 
 /// An error that ends a program, with its stable code.
 pub trait ExitError: std::error::Error {
-    /// The stable code.
+    /// The stable code of the error.
     fn code(&self) -> Code;
 
     /// What the operator should do next.
@@ -54,7 +55,8 @@ pub fn start_brief_log(has_colour: bool) {
 
 fn start_filtered_log(level: Level, targets: Targets, has_colour: bool) {
     let log = tracing_subscriber::fmt().with_writer(std::io::stderr).with_max_level(level).with_target(false);
-    // Reporting a failed write would panic if stderr is a file on a full volume.
+    // Don't let the logger report its own write failures. It would print them to stderr, which panics if stderr is a
+    // file on a full volume.
     let log = log.log_internal_errors(false);
     let limit = RepeatLimit::new(Arc::new(SystemClock));
     let _ = if std::io::stderr().is_terminal() {

@@ -1,7 +1,7 @@
 //! Renews a host's certificate after half of its lifetime.
 //!
-//! The new key is saved before it is sent, so that a host whose reply was lost can still prove that it holds the most
-//! recently certified key. Key and certificates are written together before they are used.
+//! The new key is saved before the certificate request is sent. If the reply is lost, the host can then still prove
+//! that it holds the most recently certified key. Key and certificates are written together before they are used.
 
 use std::fs::{File, TryLockError};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// The timeout for one member's response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Renews the identity in a directory if it is due, and installs the new one in `transport`.
+/// Renews the certificate in `home` if a renewal is due, and installs the renewed identity in `transport`.
 pub async fn renewed(
     home: &Home,
     transport: &Transport,
@@ -37,8 +37,9 @@ pub async fn renewed(
     if standing() == CertificateStatus::Fresh {
         return Ok(());
     }
-    // Lock the directory and reload the identity, because commands and `up` share them. After a long time offline, only
-    // the most recently issued certificate can be renewed.
+    // Lock the directory and reload the identity, because CLI commands and `strongroom up` share the directory, and
+    // either may renew the certificate. After a long time offline, only the most recently issued certificate can be
+    // renewed.
     let directory = File::open(home.path());
     let is_busy = directory.as_ref().is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock)));
     if let Ok(saved) = home.identity("") {
@@ -51,7 +52,8 @@ pub async fn renewed(
         _ => {}
     }
     let pending = home.pending("", transport.own.current().id().clone())?;
-    // A host that is not a member knows only addresses, so it accepts any member at each.
+    // A host that is not a member knows the members' addresses but not their ids, so it accepts any member at each
+    // address.
     let members = transport.members.with(members).into_iter().map(|address| (None, address));
     let chain = ask(members, transport.to_renewal()?, &pending).await?;
     take(pending, chain, (home, ""), transport)
@@ -85,7 +87,7 @@ pub async fn keep_renewed(home: &Home, transport: &Transport, members: &[String]
     }
 }
 
-/// Installs a new certificate: first in the directory, and then for new connections.
+/// Saves a new certificate in the host's directory, and then makes `transport` use it for new connections.
 pub fn take(
     pending: PendingIdentity,
     chain: CertificateChain,
@@ -126,7 +128,8 @@ pub async fn ask(
                 Some(certificate_reply::Result::Chain(chain)) => {
                     return Ok(CertificateChain::from_der(&chain.leaf, &chain.issuer));
                 }
-                // Try the other members too: one might accept certificates for longer after their expiry.
+                // This member considers the certificate too old to renew. Try the other members, which may have a
+                // longer grace period.
                 Some(certificate_reply::Result::Failure(failure)) if failure.code == EXPIRED => expired = Some(failure),
                 Some(certificate_reply::Result::Failure(failure)) => last = failure.message,
                 None => "an empty answer".clone_into(&mut last),

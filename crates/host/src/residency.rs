@@ -1,4 +1,5 @@
-//! The jurisdiction of an agent or a depot, its copies of the sources' policies, and its checks against them.
+//! Data residency on an agent or a depot. Stores the host's jurisdiction and each source's residency policy, and checks
+//! depots against those policies.
 //!
 //! ```text
 //!   DIR/residency/site.json        the host's jurisdiction, as it first received it
@@ -25,10 +26,11 @@ const DIRECTORY: &str = "residency";
 
 const SITE: &str = "residency/site.json";
 
-/// Allows for the escaping of a lock, which is JSON within JSON.
+/// The maximum size of a stored policy file. The file embeds a policy lock as JSON within JSON, so the limit leaves
+/// room for escaping.
 const FILE_BYTES_MAX: u64 = 4 * LOCK_BYTES_MAX as u64;
 
-/// A stored policy can't be read.
+/// A stored residency policy can't be read.
 #[derive(Debug, thiserror::Error)]
 #[error("{file} in this host's directory can't be read ({cause}); delete it to accept the coordinator's version")]
 pub struct PolicyUnreadable {
@@ -36,11 +38,12 @@ pub struct PolicyUnreadable {
     cause: String,
 }
 
-/// The policies that one host knows. By default, they are kept in memory only.
+/// The residency policies that one host has received. A store created with `Default` keeps them in memory only.
 #[derive(Default)]
 pub struct PolicyStore {
     disk: Option<Arc<dyn Disk>>,
-    /// The host's id. A directory that is enrolled again may be at another site.
+    /// The host's id. A location saved under another id is discarded, because a directory that is enrolled again may be
+    /// at another site.
     host: String,
     state: Mutex<State>,
 }
@@ -57,27 +60,28 @@ struct PinnedSite {
     location: Location,
 }
 
-/// The contents of a file.
+/// The in-memory copy of a residency file, and whether that copy has been saved to disk.
 struct Cached<T> {
     value: T,
     is_saved: bool,
 }
 
-/// A source's policy as this host knows it at one moment.
+/// A source's residency policy as this host knows it at one moment.
 pub struct LocalPolicy {
-    /// The rules and the pinned lock.
+    /// The source's residency rules, and the policy lock that this host has pinned.
     pub residency: Residency,
     location: Option<Location>,
     report: HostReport,
 }
 
 impl PolicyStore {
-    /// The store in a host's directory.
+    /// Creates a store that saves policies in the host's directory, `disk`. `host` is the host's id.
     pub fn new(disk: Arc<dyn Disk>, host: &[u8]) -> Self {
         Self { disk: Some(disk), host: hex::encode(host), state: Mutex::default() }
     }
 
-    /// Applies the coordinator's update, if there is one, and returns the effective policy.
+    /// Applies the coordinator's update to a source's residency policy, if `update` is given, and returns the effective
+    /// policy.
     pub fn update(&self, source: SourceId, update: Option<&PolicyUpdate>) -> Result<LocalPolicy, PolicyUnreadable> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let location = self.location(&mut state, update)?;
@@ -92,13 +96,14 @@ impl PolicyStore {
         self.save(&file, &mut cached);
         let residency =
             cached.value.residency().map_err(|fault| PolicyUnreadable { file, cause: fault.to_string() })?;
-        // A lock is acknowledged only once a restart can't lose it.
+        // Report the policy lock's version to the coordinator only once the lock is saved, so that a restart can't lose
+        // an acknowledged lock.
         let lock_version = residency.lock.as_ref().filter(|_| cached.is_saved).map_or(0, |lock| lock.version);
         state.sources.insert(source, cached);
         Ok(LocalPolicy { residency, location, report: HostReport { lock_version, rejected, refused: None } })
     }
 
-    /// The policy as of the last update.
+    /// The source's residency policy as of the coordinator's last update.
     pub fn current(&self, source: SourceId) -> Result<LocalPolicy, PolicyUnreadable> {
         self.update(source, None)
     }
@@ -135,23 +140,25 @@ impl PolicyStore {
 }
 
 impl LocalPolicy {
-    /// The depot's check: whether this host, which is that depot, may store the source.
+    /// Checks whether the residency policy lets this depot store the source. `depot` is this host's own id.
     pub fn own_storage(&self, depot: DepotId) -> Ruling<'_> {
         self.residency.depot(depot, self.location.as_ref())
     }
 
-    /// The agent's check: whether it may upload to a depot at the location that the coordinator gives.
+    /// Checks whether the residency policy lets this agent upload to `depot`. `location` is the depot's location
+    /// according to the coordinator.
     pub fn upload_to(&self, depot: DepotId, location: Option<&Location>) -> Ruling<'_> {
         self.residency.depot(depot, location)
     }
 
-    /// The report for the coordinator. `refused` is a depot that the coordinator assigned and this host refuses.
+    /// Builds this host's residency report for the coordinator. `refused` names a depot that the coordinator assigned
+    /// to the source, but that this host's residency check rejects.
     pub const fn report(&self, refused: Option<DepotId>) -> HostReport {
         HostReport { refused, ..self.report }
     }
 }
 
-/// The message with which a host reports about a source.
+/// Wraps a host's report about a source, as JSON, in a message for the coordinator.
 pub fn source_report(source: SourceId, report: &impl Serialize) -> SourceReport {
     SourceReport { source: source.0.to_vec(), report: serde_json::to_vec(report).unwrap_or_default() }
 }

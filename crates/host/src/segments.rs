@@ -15,18 +15,19 @@ pub use upload::{SegmentUpload, UploadError};
 const SUFFIX: &str = ".segment";
 const RECEIPT_LABEL: &[u8] = b"strongroom v1 segment receipt\0";
 
-/// A request for the manifests from this sequence number probes for journal support: only a depot that supports
-/// journals replies with *ready*.
+/// A reserved sequence number that tests whether a depot supports journals. A client requests the manifests starting at
+/// this number, and only a depot with journal support replies with a *ready* frame.
 pub const SUPPORT_PROBE: u64 = u64::MAX;
 
-/// Identifies a segment of a source. Names sort like their files.
+/// Identifies a journal segment of a source. Values sort in the same order as the segments' file names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SegmentName {
-    /// The sequence number of the base snapshot.
+    /// The sequence number of the base snapshot, which the journal segment's transactions follow.
     pub base_sequence: u64,
-    /// The base snapshot. A failover reuses the sequence numbers of snapshots that were never committed.
+    /// The id of the base snapshot. The sequence number alone is ambiguous, because a failover reuses the numbers of
+    /// snapshots that were never committed.
     pub base: SnapshotId,
-    /// The position in the chain, from 1.
+    /// The segment's position among the segments that follow the same base snapshot, counted from 1.
     pub number: u64,
 }
 
@@ -36,7 +37,7 @@ impl SegmentName {
         Self { base_sequence: head.base_sequence, base: head.base, number: head.number }
     }
 
-    /// A name that sorts directly before all segments of a base.
+    /// A name that sorts directly before all segments whose base snapshot has this sequence number.
     pub const fn before(base_sequence: u64) -> Self {
         Self { base_sequence, base: SnapshotId([0; 16]), number: 0 }
     }
@@ -70,12 +71,12 @@ impl fmt::Display for SegmentName {
     }
 }
 
-/// A segment in a listing.
+/// A journal segment in a depot's listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StoredSegment {
-    /// Its name.
+    /// The segment's name.
     pub name: SegmentName,
-    /// The size of its file.
+    /// The size of the segment's file.
     pub bytes: u64,
 }
 
@@ -88,24 +89,25 @@ pub fn receipt_message(depot: DepotId, source: SourceId, segments: &[StoredSegme
     [RECEIPT_LABEL, &depot.0, &source.0, &encode_list(segments)].concat()
 }
 
-/// A frame about segments. Data, receipts and refusals use the frames of packs.
+/// A wire protocol frame that is specific to journal segments. Segment data, receipts and refusals are sent in the same
+/// frames as for packs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SegmentFrame {
-    /// Opens an agent's connection.
+    /// The first frame on a connection over which an agent uploads this source's journal segments.
     Open(SourceId),
     /// Announces a segment of this size. Its data frames follow.
     Put(usize),
-    /// Requests one page of the segments after a name.
+    /// Requests one page of the depot's list of segments, starting after this name.
     List(SegmentName),
     /// Requests a segment's file, up to a number of bytes.
     Get(SegmentName, u32),
-    /// One page of a listing.
+    /// The response to `List`: one page of the depot's list of segments.
     Listed(Vec<StoredSegment>),
 }
 
 impl SegmentFrame {
-    /// Encodes the frame, with its head.
+    /// Encodes the frame, with its header.
     pub fn to_bytes(&self) -> Vec<u8> {
         let (kind, content) = match self {
             Self::Open(source) => (6, source.0.to_vec()),

@@ -1,6 +1,6 @@
 //! Reads and writes the `config.toml` of any daemon.
 //!
-//! An unknown key or version is an error that names it. Each daemon defines its own keys.
+//! An unknown key or version is rejected, and named in the error. Each daemon defines its own keys.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -1,4 +1,4 @@
-//! TLS configurations for connections within a cluster, and the peer that each expects.
+//! TLS configurations for connections within a cluster. Each configuration specifies which peers it accepts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,22 +16,23 @@ use tonic::transport::Channel;
 use crate::HostError;
 use crate::dial::{dial, dial_member};
 
-/// The protocol of a member's services, for all clients with a valid certificate.
+/// The ALPN protocol id of a member's gRPC services, used by all clients that have a valid certificate.
 pub const ALPN: &[u8] = b"h2";
-/// The protocol of renewal.
+/// The ALPN protocol id for certificate renewal.
 pub const RENEWAL_ALPN: &[u8] = b"strongroom-renew/1";
-/// An extra protocol that members and operators offer, to claim a reserved connection slot.
+/// An extra ALPN protocol id that members and operators offer in the handshake, to claim one of the connection slots
+/// that the server reserves for them.
 pub const RESERVED_ALPN: &[u8] = b"strongroom-reserved/1";
-/// The protocol of enrolment.
+/// The ALPN protocol id for enrolment.
 pub const ENROLMENT_ALPN: &[u8] = b"strongroom-enrol/1";
-/// The protocol of uploads.
+/// The ALPN protocol id for uploads to a depot.
 pub const UPLOAD_ALPN: &[u8] = b"strongroom-upload/1";
 
 /// One endpoint's identity, and the roots and deny-list with which it verifies peers.
 pub struct Transport {
     /// This endpoint's identity.
     pub own: Arc<HotIdentity>,
-    /// The deny-list.
+    /// The current list of revoked identities and certificates.
     pub denied: Arc<DenyWatch>,
     /// The trusted root certificates.
     pub bundle: TrustBundle,
@@ -39,7 +40,8 @@ pub struct Transport {
     pub clock: Arc<dyn Clock>,
     /// The member addresses that this endpoint has learned.
     pub members: crate::discovery::LearnedMembers,
-    /// How long after its expiry a peer's certificate is accepted for renewal, and between members.
+    /// How long an expired peer certificate is still accepted. This applies only to renewal requests and to connections
+    /// between members.
     pub grace: Duration,
 }
 
@@ -71,12 +73,14 @@ impl Transport {
         self.client(self.expect(&[Role::Coordinator]), RENEWAL_ALPN)
     }
 
-    /// The client configuration for time queries to members. It ignores validity periods, so use it for nothing else.
+    /// The client configuration for time queries to members. It ignores the validity periods of certificates, so use it
+    /// for nothing else.
     pub fn to_clocks(&self) -> Result<Arc<ClientConfig>, HostError> {
         self.client(self.expect(&[Role::Coordinator]).whenever(), ALPN)
     }
 
-    /// Expects a peer with one of these roles in this trust domain, and a currently valid certificate.
+    /// Builds the requirements for a peer: one of `roles`, this cluster's trust domain, and a currently valid
+    /// certificate.
     pub fn expect(&self, roles: &[Role]) -> Expect {
         Expect { grace: self.grace, ..Expect::roles(self.bundle.trust_domain().clone(), roles.iter().copied()) }
     }
@@ -84,7 +88,8 @@ impl Transport {
     /// A client configuration that accepts the expected peer.
     pub fn client(&self, expect: Expect, alpn: &[u8]) -> Result<Arc<ClientConfig>, HostError> {
         let verifier = self.verifier(expect)?;
-        // Members and operators claim their reserved connection slots before they are authenticated.
+        // Members and operators claim their reserved connection slots through ALPN, because the server assigns a slot
+        // before it has authenticated the client.
         let alpn = match self.own.current().id().role {
             Role::Coordinator | Role::Operator => &[alpn, RESERVED_ALPN][..],
             Role::Agent | Role::Depot | Role::Issuer => &[alpn],

@@ -14,7 +14,7 @@ pub fn set_commit(commit: Option<&'static str>) {
     COMMIT.get_or_init(|| commit);
 }
 
-/// The abbreviated commit, if the build knew it.
+/// The abbreviated git commit hash, if it was known at build time.
 pub fn commit() -> Option<&'static str> {
     COMMIT.get().copied().flatten()
 }

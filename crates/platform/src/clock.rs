@@ -2,8 +2,8 @@
 //!
 //! Only this module reads the operating system's clocks. The wall clock gives the time of day: it may be wrong, and may
 //! jump in either direction. The monotonic clock gives the time since boot: it never goes back, and keeps counting
-//! during suspend. They have different types so that they can't be confused. Neither is the corrected time that a
-//! snapshot publishes.
+//! during suspend. They have different types so that they can't be confused. Neither clock gives the corrected time
+//! that is recorded in snapshots.
 //!
 //! No safety property may depend on [`WallTime`]. A [`MonotonicTime`] that is kept across a reboot is meaningless
 //! without the id of the boot in which it was read.
@@ -38,7 +38,8 @@ pub trait Clock: Send + Sync {
             let reading = Reading { monotonic: self.monotonic(), asleep: self.asleep(), wall: self.wall() };
             (self.monotonic().since(reading.monotonic), reading)
         };
-        // If the thread is preempted between two reads, one clock would appear to jump.
+        // Keep the fastest of several attempts. If the thread is preempted between reading two clocks, one clock
+        // appears to jump.
         let (mut took, mut reading) = read(0);
         for (now_took, now_read) in (1..READINGS).map(read) {
             if now_took < took {

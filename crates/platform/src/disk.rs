@@ -3,7 +3,7 @@
 //! A [`Disk`] is one volume under one root directory. All file access by a depot, a spool, a cache or a coordinator
 //! goes through it, and it does not interpret file contents. Most files are written once, sequentially, under a new
 //! name, and are afterwards only read, renamed or removed. Two kinds are updated in place, through [`DiskUpdate`]: the
-//! replicated log and the state store. The formats of both are designed for that.
+//! coordinator's Raft log and its state store. The formats of both are designed for that.
 //!
 //! **Paths** are relative to the root: names joined by `/`, none of them empty, `.` or `..`. The empty path is the root
 //! itself. Anything else is rejected with [`DiskError::InvalidPath`], so that no untrusted id or name can escape the

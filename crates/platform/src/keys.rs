@@ -1,4 +1,4 @@
-//! Key services, which hold the keys that wrap a home domain's keys.
+//! Key services. Each holds a recovery key, which wraps a home domain's private keys.
 //!
 //! Each implements the core's [`KeyService`], which wraps and unwraps a short secret. This module provides the key
 //! file. A hardware token or a cloud KMS has the same interface, and differs only in where the key is stored and how it

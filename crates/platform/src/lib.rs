@@ -15,9 +15,9 @@
 //!      └───────────┴──────────────┴─────────────────────────┘
 //! ```
 //!
-//! Peers are authenticated by certificates ([`tls`]). Their keys come from the cryptographic library's own unseeded
-//! generator, but no decision depends on a key's bytes. [`transport`] carries bulk data between hosts, and is simulated
-//! by an in-memory pipe. Blocking work goes through [`threads`].
+//! Peers are authenticated by certificates ([`tls`]). The certificates' keys come from the cryptographic library's own
+//! unseeded generator, but no decision depends on a key's bytes. [`transport`] carries bulk data between hosts, and is
+//! simulated by an in-memory pipe. Blocking work goes through [`threads`].
 //!
 //! This crate holds no policy: it does not know what a pack, a snapshot or a depot is.
 

@@ -1,54 +1,57 @@
 //! Mutants: deliberate defects that the simulation must detect.
 //!
-//! This module lists them and provides the switch. Each mutant breaks one rule of the product, at the place that
-//! enforces the rule. The simulation runs each mutant until an invariant is violated; a mutant that survives shows that
-//! the simulation is too weak. Without the feature `mutants`, [`is_active`] is a constant and the compiler removes all
-//! mutant code. With it, a mutant is active on one thread while its [`Guard`] lives.
+//! This module lists the mutants and lets a test activate them. Each mutant breaks one rule of the product, at the
+//! place that enforces the rule. The simulation runs each mutant until an invariant is violated; a mutant that survives
+//! shows that the simulation is too weak. Without the feature `mutants`, [`is_active`] is a constant and the compiler
+//! removes all mutant code. With the feature, a mutant is active on one thread while its [`Guard`] lives.
 
 /// A deliberate defect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {
-    /// Votes and acknowledgements are sent before the log has persisted them.
+    /// A member sends Raft votes and acknowledgements before its Raft log has persisted them.
     PromiseBeforeLog,
-    /// Log frames are written but not synced.
+    /// Frames of the Raft log are written but not synced.
     LogUnsynced,
-    /// The term and the vote are not persisted.
+    /// A member does not persist its Raft term and vote.
     HardStateForgotten,
-    /// Recovery accepts frames without verifying their checksums.
+    /// Recovery of the Raft log accepts frames without verifying their checksums.
     FramesUnverified,
-    /// A corrupt frame that was acknowledged is treated as a torn write, and the log is truncated there.
+    /// A corrupt Raft log frame is treated as a torn write even though it was acknowledged, and the log is truncated at
+    /// that frame.
     DamageTakenForTorn,
     /// A leader serves reads without confirming that it is still the leader.
     ReadsUnasked,
     /// A retried request takes effect again.
     RetriesRepeated,
-    /// The log is compacted past entries that are applied but not flushed.
+    /// Compaction removes Raft log entries whose effects are applied but not yet flushed to the state store on disk.
     FloorPastFlush,
-    /// The state is flushed past the commit index that the log has persisted.
+    /// The state store is flushed with the effects of entries beyond the commit index that the Raft log has persisted.
     CommitUnsettled,
-    /// A configuration change takes effect before its commit is durable.
+    /// A Raft membership change takes effect before its commit is durable.
     ConfigurationUnsettled,
-    /// A received snapshot is installed without verification.
+    /// A received Raft snapshot is installed without verification.
     SnapshotUnverified,
-    /// A snapshot replaces the state, but the log is not reset.
+    /// A Raft snapshot replaces a member's state, but the Raft log is not reset.
     LogKeptAtInstall,
-    /// A proposal with an unknown outcome is reported as rejected.
+    /// A Raft proposal with an unknown outcome is reported as rejected.
     LossTakenForRefusal,
-    /// A data directory that has lost its log gets a new log under the old member id.
+    /// A member that has lost its Raft log starts a new log under its old member id.
     IdReused,
-    /// A member uses its own clock when it applies an entry.
+    /// A member uses its own clock when it applies a Raft log entry.
     ApplyReadsClock,
-    /// A joint configuration is never left.
+    /// A Raft membership change never leaves the joint configuration of old and new voters.
     JointForgotten,
-    /// A member that finds it has lost acknowledged data does not record the reason for its quarantine.
+    /// A member quarantines itself because it has lost acknowledged data, but does not record the reason.
     QuarantineUnnoted,
-    /// A leader commits with a simple majority, even if it is all in one region.
+    /// A leader commits a Raft log entry with a simple majority, even if all voters of that majority are in one region.
     CommitInOneRegion,
-    /// A command that disables the two-region rule takes effect as soon as it is proposed.
+    /// The rule that a commit needs voters in two regions is lifted as soon as the command to disable it is proposed.
     WaiverBeforeMajority,
-    /// A pending command that disables the two-region rule takes effect even if applying it would fail.
+    /// The rule that a commit needs voters in two regions is lifted by a pending command, even if applying that command
+    /// would fail.
     WaiverUnforeseen,
-    /// A leader hands over to the preferred region as soon as it can, without waiting.
+    /// A leader transfers leadership to a member in the preferred region at the first opportunity, without the usual
+    /// delay.
     PreferenceImpatient,
     /// A file is renamed to its final name without being synced.
     FileUnsynced,
@@ -58,15 +61,16 @@ pub enum Mutant {
     PackNameUnsynced,
     /// A depot gives a receipt to the agent, but does not report it to the coordinator.
     ReceiptKeptBack,
-    /// An agent commits a snapshot whose packs no depot has signed for.
+    /// An agent commits a snapshot without any depot's receipt for its packs.
     CommitUnsigned,
     /// An agent drops a snapshot from its spool as soon as one depot has all of it.
     DeliveredToOne,
-    /// An agent treats the packs of all but its newest snapshot as leftovers of failed backups.
+    /// An agent recognises only the packs of its newest snapshot, and treats the packs of older snapshots as leftovers
+    /// of failed backups.
     PacksTakenForStrays,
     /// A join token is accepted however often it has been used.
     TokenSpentAgain,
-    /// A fenced writer commits.
+    /// An agent can still commit a snapshot after it has been fenced.
     FenceIgnored,
     /// One copy of a pack is enough, whatever the backup policy requires.
     OneCopyEnough,
@@ -120,7 +124,7 @@ impl Mutant {
 
 #[cfg(not(feature = "mutants"))]
 mod switch {
-    //! The stub for builds without mutants.
+    //! The stub for builds without the `mutants` feature, in which no deliberate defect can be activated.
 
     use super::Mutant;
 
@@ -132,7 +136,7 @@ mod switch {
 
 #[cfg(feature = "mutants")]
 mod switch {
-    //! The thread-local switch.
+    //! Tracks which mutant (deliberate defect) is active on the current thread.
 
     use std::cell::Cell;
 
@@ -147,7 +151,7 @@ mod switch {
         ACTIVE.get() == Some(mutant)
     }
 
-    /// Keeps a mutant active on this thread until it is dropped.
+    /// A guard that keeps a mutant (deliberate defect) active on this thread until the guard is dropped.
     #[derive(Debug)]
     pub struct Guard(());
 

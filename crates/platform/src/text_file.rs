@@ -64,7 +64,8 @@ impl From<TextError> for io::Error {
     }
 }
 
-/// The next step after an error of this module. `otherwise` applies if the file could not be read at all.
+/// The advice to show the user after a text file failed to load. Returns `otherwise` if the file could not be read at
+/// all, as opposed to having unusable content.
 pub fn advice<'a>(error: &io::Error, otherwise: &'a str) -> &'a str {
     match TextError::within(error) {
         Some(error) => error.advice(),
@@ -97,7 +98,8 @@ fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Zeroizing<Vec<u8>>> {
     read_limited(file, usize::try_from(size).unwrap_or_default(), bytes_max)
 }
 
-/// A pipe has no size in advance, so the limit also applies while reading.
+/// Reads a stream to its end, and fails if it exceeds `bytes_max`. The limit is enforced while reading, because the
+/// size of a pipe is not known in advance.
 fn read_limited(stream: impl Read, capacity: usize, bytes_max: u64) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
     if stream.take(bytes_max.saturating_add(1)).read_to_end(&mut bytes)? as u64 > bytes_max {
@@ -106,7 +108,7 @@ fn read_limited(stream: impl Read, capacity: usize, bytes_max: u64) -> io::Resul
     Ok(bytes)
 }
 
-/// Decodes a file's content. Without a byte order mark, UTF-16 is recognised by a first character in ASCII.
+/// Decodes a file's content. Without a byte order mark, UTF-16 is recognised only if the first character is ASCII.
 pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
     match bytes {
         [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] | [1..=127, 0, 0, 0, ..] | [0, 0, 0, 1..=127, ..] => {

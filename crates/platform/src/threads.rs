@@ -2,7 +2,7 @@
 //!
 //! A real process uses separate threads for disk I/O and for long-running work such as uploads. A simulation uses one
 //! thread for everything, so that a seed always gives the same run: while its `OneThread` guard lives, such work runs
-//! inline or as an ordinary task. That switch exists only with the feature `mutants`.
+//! inline or as an ordinary task. This single-threaded mode exists only with the feature `mutants`.
 
 use std::future::Future;
 use std::io;
@@ -48,7 +48,8 @@ pub fn toil(name: String, runtime: &Handle, work: impl FnOnce() + Send + 'static
     std::thread::Builder::new().name(name).spawn(work).map(drop)
 }
 
-/// Blocks a dedicated thread until `answer` is ready. In a simulation, the future must not depend on another task.
+/// Blocks a dedicated thread until `answer` is ready. A simulation has only one thread, so there the future must not
+/// depend on another task.
 pub fn wait_for<T>(runtime: &Handle, answer: impl Future<Output = T>) -> T {
     if !are_one() {
         return runtime.block_on(answer);
@@ -75,7 +76,7 @@ mod switch {
 
 #[cfg(feature = "mutants")]
 mod switch {
-    //! The thread-local switch.
+    //! The thread-local flag with which a simulation runs all work on a single thread.
 
     use std::cell::Cell;
 
@@ -83,7 +84,7 @@ mod switch {
         static ONE: Cell<bool> = const { Cell::new(false) };
     }
 
-    /// Whether all work runs on this thread.
+    /// Whether this thread is in the simulation's single-threaded mode, in which no work is moved to other threads.
     pub fn are_one() -> bool {
         ONE.get()
     }

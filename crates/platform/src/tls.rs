@@ -1,9 +1,10 @@
 //! Identities, certificates and mutual TLS.
 //!
-//! Covers the names of subjects (SPIFFE ids), the authorities that certify them, certificate requests and files, and
-//! the verification of both ends of a connection. It never decides who may join, who is denied or what a role may do:
-//! the coordinator decides that and supplies the lists. It opens no socket and reads no clock, and only produces rustls
-//! configurations, for both QUIC and TCP. Third-party servers are verified by separate rules ([`foreign`]).
+//! Covers the names of subjects (SPIFFE ids), the certificate authorities that certify them, certificate requests and
+//! files, and the verification of both ends of a connection. It never decides who may join, who is denied or what a
+//! role may do: the coordinator decides that and supplies the lists. It opens no socket and reads no clock, and only
+//! produces rustls configurations, for both QUIC and TCP. Third-party servers are verified by separate rules
+//! ([`foreign`]).
 //!
 //! ```text
 //!   root (offline) ──signs──► issuer (a member's) ──signs──► leaf (on the host)      authority · request

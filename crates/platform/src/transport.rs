@@ -46,9 +46,10 @@ pub use quic::{ResetSecret, SOCKET_BUFFER_BYTES, socket_buffers, socket_buffers_
 #[doc(hidden)]
 pub use self::TransportKind as Way;
 
-/// The range of the receive window: for a nearby peer, and for one with a round-trip time of 100 ms.
+/// The smallest and largest receive window. The smallest suits a nearby peer, and the largest a peer with a round-trip
+/// time of 100 ms.
 pub const WINDOW_BYTES: (u32, u32) = (1_250_000, 12_500_000);
-/// The total window budget that a listener shares among its connections.
+/// The maximum total size of the receive windows of all of a listener's connections.
 pub const WINDOWS_BYTES: u32 = 256 << 20;
 
 /// The time limit for authenticating both ends and receiving the first byte.
@@ -88,8 +89,8 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Creates both ends of an in-memory connection that buffers `room` bytes in each direction. Each end sees the
-    /// other's given identity as its peer.
+    /// Creates both ends of an in-memory connection that buffers `room` bytes in each direction. The first end belongs
+    /// to `one` and has `other` as its peer; the second end is the reverse.
     pub fn pair((one, other): (PeerIdentity, PeerIdentity), room: usize) -> (Self, Self) {
         let (a, b) = tokio::io::duplex(room);
         let end = |peer, stream| {

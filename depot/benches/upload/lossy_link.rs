@@ -36,7 +36,7 @@ pub(crate) fn measure(tls: &Tls, host: &Host, folder: &Path, rounds: usize) -> V
         });
         println!("TLS over TCP {tcp:?} kB/s\nagent to depot {cubic:?} kB/s");
         let four = in_parallel(CONNECTIONS / 4, &|at| shipped((host, 4), at));
-        // One BBR transfer has as much data in flight as all the CUBIC transfers together.
+        // Run only one BBR transfer, because it has as much data in flight as all the CUBIC transfers together.
         let bbr = [shipped((&host.using_bbr(), 1), 0)];
         println!("on four lanes {four:?} kB/s\nby BBR {bbr:?} kB/s");
         serde_json::json!({ "tcp": tcp, "cubic": cubic, "four": four, "bbr": bbr })

@@ -99,7 +99,8 @@ fn pack_id(number: u64) -> PackId {
     PackId(*IDS.blob(&number.to_le_bytes()).0.first_chunk().expect("a hash is longer"))
 }
 
-/// Builds a request frame for scattered packs, of which one in `one_in` exists.
+/// Builds a request frame that asks whether the depot has a scattered selection of packs. One in every `one_in` of the
+/// packs exists.
 fn question(number: usize, (packs, one_in): (u64, usize), root_of: impl Fn(u64) -> MerkleRoot) -> Vec<u8> {
     let ask = |at: usize| {
         // A prime stride visits every pack once before it repeats any.

@@ -43,7 +43,7 @@ impl Host {
         Self { listens: LOOPBACK, reached: None, is_bbr: false }
     }
 
-    /// A depot behind a link that forwards traffic from the second address to the first.
+    /// A depot behind a link that forwards traffic from `reached` to `listens`.
     pub(crate) fn far([listens, reached]: &[String; 2]) -> Self {
         let address = |text: &String| text.parse().expect("an address");
         Self { listens: SocketAddr::new(address(listens), 0), reached: Some(address(reached)), is_bbr: false }

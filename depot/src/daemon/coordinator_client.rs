@@ -51,7 +51,7 @@ const PAGES_MAX: usize = 65_536;
 /// A client of the coordinator's members.
 pub(crate) struct CoordinatorClient {
     members: Members,
-    /// Whether this depot should store backups of the cluster state, according to the latest response.
+    /// Whether this depot should store backups of the cluster state, according to the coordinator's latest response.
     keeps_state: AtomicBool,
 }
 
@@ -59,9 +59,9 @@ pub(crate) struct CoordinatorClient {
 pub(super) struct HeartbeatAnswer {
     /// The time until the next heartbeat.
     pub(super) interval: Duration,
-    /// Whether this depot's copies are waiting for verification.
+    /// Whether the leader is waiting for this depot to verify that it still has its copies of snapshots.
     pub(super) needs_verification: bool,
-    /// Changes whenever there are new orders.
+    /// A number that changes whenever the coordinator has new orders.
     pub(super) orders_version: u64,
 }
 
@@ -70,7 +70,7 @@ impl CoordinatorClient {
         Self { members, keeps_state: AtomicBool::new(false) }
     }
 
-    /// Whether this depot should store backups of the cluster state, according to the latest response.
+    /// Whether this depot should store backups of the cluster state, according to the coordinator's latest response.
     pub(super) fn keeps_state(&self) -> bool {
         self.keeps_state.load(Ordering::Relaxed)
     }
@@ -115,7 +115,7 @@ impl CoordinatorClient {
         .await
     }
 
-    /// Sends a heartbeat. Returns `None` if the coordinator is too old to expect any.
+    /// Sends a heartbeat. Returns `None` if the coordinator is too old to support heartbeats.
     pub(super) async fn heartbeat(&self, beat: &HeartbeatRequest) -> Result<Option<HeartbeatAnswer>, Refusal> {
         self.ask(|mut client| async move {
             let reply = match client.heartbeat(beat.clone()).await {
@@ -135,8 +135,9 @@ impl CoordinatorClient {
         .await
     }
 
-    /// Lists the sources that are assigned to this depot. With `is_for_verification`, lists the sources that it stores,
-    /// each with the sequence numbers of the manifests that it has confirmed.
+    /// Lists the sources that are assigned to this depot. With `is_for_verification`, instead lists the sources that
+    /// this depot stores. Each source then comes with the sequence numbers of the manifests that this depot has
+    /// confirmed as stored.
     pub(super) async fn list_assignments(
         &self,
         is_for_verification: bool,
@@ -412,7 +413,7 @@ fn change_result(reply: ChangeReply) -> Result<(), Failure> {
     }
 }
 
-/// Returns the names and serial numbers of a peer's certificate and of its issuer's.
+/// Returns the SPIFFE ids and certificate serial numbers of a peer and of its issuer.
 fn certificate_ids(peer: &PeerIdentity) -> (Vec<String>, Vec<Vec<u8>>) {
     let names = vec![peer.id.to_string(), peer.issuer.to_string()];
     (names, vec![peer.serial.as_bytes().to_vec(), peer.issuer_serial.as_bytes().to_vec()])

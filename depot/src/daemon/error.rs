@@ -33,7 +33,7 @@ pub enum DaemonError {
         /// The cause.
         source: Box<DepotError>,
     },
-    /// Enrolment was repeated with the opposite of `--fips`.
+    /// Enrolment was repeated with a different `--fips` setting than the first time.
     #[error("the depot is already enrolled {} --fips, and its receipt key cannot change", if *fips { "with" } else { "without" })]
     ProfileChanged {
         /// Whether the depot was enrolled with `--fips`.

@@ -20,7 +20,8 @@ use super::scrubbing::Progress;
 use crate::server::{Capacity, Server};
 use crate::storage::Storage;
 
-/// Intervals between file counts: when metrics are served, and when only the capacity check needs the count.
+/// The intervals between counts of the stored files. The first applies if metrics are served, and the second if only
+/// the capacity check needs the count.
 const COUNT_INTERVAL: Duration = Duration::from_mins(5);
 const COUNT_INTERVAL_WITHOUT_METRICS: Duration = Duration::from_hours(6);
 
@@ -36,12 +37,12 @@ pub(super) struct HealthPages {
     pub(super) storage: Storage,
     pub(super) capacity_bytes: u64,
     pub(super) capacity: Arc<Capacity>,
-    /// The result of the latest count.
+    /// The latest count of the stored bytes and packs.
     pub(super) held: Arc<Mutex<Option<Holdings>>>,
 }
 
 impl HealthPages {
-    /// Counts the files periodically, and serves the depot's health.
+    /// Counts the stored files periodically, and serves the depot's health and metrics pages.
     pub(super) async fn keep(self, slot: HealthSlot, listener: Option<TcpListener>) {
         let interval =
             if listener.is_some() || slot.is_served() { COUNT_INTERVAL } else { COUNT_INTERVAL_WITHOUT_METRICS };

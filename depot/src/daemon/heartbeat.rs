@@ -20,7 +20,7 @@ use super::scrubbing::Progress;
 use crate::server::{Capacity, Server};
 use crate::storage::Storage;
 
-/// The delay after a heartbeat for which the coordinator gave no interval.
+/// The delay before the next heartbeat if the coordinator did not reply with an interval.
 const RETRY: Duration = Duration::from_secs(3);
 
 /// The heartbeat sender.
@@ -52,8 +52,8 @@ impl Heartbeats {
     /// Sends heartbeats in a loop. Never returns.
     pub(super) async fn send(mut self) {
         let (mut beat, mut verifying) = (HeartbeatRequest::default(), JoinSet::new());
-        // Verify at every start: the disk might have been replaced, and a new leader does not know that this depot was
-        // down.
+        // Verify the stored data at every start: the disk might have been replaced, and a new leader does not know that
+        // this depot was down.
         verifying.spawn(verify(Arc::clone(&self.group), Arc::clone(&self.server), false));
         let mut orders_version = 0;
         loop {
@@ -96,8 +96,9 @@ impl Heartbeats {
     }
 }
 
-/// Checks that the depot still has all the data that it confirmed, and returns the result to report. Unless the leader
-/// requested the check, it only lists the manifests. It retries during outages of the coordinator or the object store.
+/// Checks that the depot still has all the data that it confirmed to the coordinator, and returns the result to report.
+/// Unless the leader requested the check (`is_requested`), only the presence of the manifests is checked. Retries
+/// during outages of the coordinator or the object store.
 async fn verify(group: Arc<CoordinatorClient>, server: Arc<Server>, is_requested: bool) -> Option<Verification> {
     let sources = loop {
         match group.list_assignments(true).await {

@@ -18,11 +18,12 @@ const USED_PERCENT_MAX: u64 = 85;
 /// How far the scrub may be behind schedule, and how long it may take to catch up after downtime.
 const SCRUB_DELAY_MAX: Duration = Duration::from_hours(24);
 const SCRUB_CATCH_UP: Duration = Duration::from_hours(6);
-/// The period over which counters are compared, and the interval of their samples.
+/// The period over which the growth of the server's counters is measured, and the interval at which the counters are
+/// sampled.
 const WINDOW: Duration = Duration::from_hours(1);
 const SAMPLE_INTERVAL: Duration = Duration::from_mins(5);
 const REFUSALS_MAX: u64 = 20;
-/// The number of unanswered challenges that a short outage may cause.
+/// The number of unanswered challenges that is tolerated, because a short outage of a peer depot may cause that many.
 const UNANSWERED_MAX: u64 = 10;
 
 pub(super) struct DepotProblems {

@@ -14,7 +14,7 @@ pub(super) fn invalid_response() -> Refusal {
     Refusal::new(Code::Internal, "invalid response from the coordinator about a source")
 }
 
-/// Converts a source's keys, domain, quota and policy.
+/// Decodes a source's keys, domain, quota and residency policy from the coordinator's reply.
 pub fn welcome(reply: depots::Welcome) -> Result<SourceInfo, Refusal> {
     let key = |bytes: &Vec<u8>| VerifyingKey::read(bytes).map_err(|_| invalid_response());
     let policy = (!reply.policy.is_empty()).then(|| serde_json::from_slice(&reply.policy));
@@ -30,7 +30,8 @@ pub fn welcome(reply: depots::Welcome) -> Result<SourceInfo, Refusal> {
     })
 }
 
-/// Converts the assignment of a source to this depot, which may replicate it at up to `bytes_per_s_max`.
+/// Decodes the assignment of a source to this depot from the coordinator's reply. `bytes_per_s_max` is the rate limit
+/// for replicating the source.
 pub fn charge(reply: depots::Charge, bytes_per_s_max: u64) -> Result<Assignment, Refusal> {
     let (signer, domain, former_signers) = (reply.signer, reply.domain, reply.former_signers);
     let holder = |it: depots::Holder| {
@@ -52,31 +53,32 @@ pub fn charge(reply: depots::Charge, bytes_per_s_max: u64) -> Result<Assignment,
     })
 }
 
-/// Converts a deletion order for a source.
+/// Decodes a source's deletion order from the coordinator's reply.
 pub fn order(reply: depots::SourceOrder) -> Result<SourceOrder, Refusal> {
     let (source, welcome, order) = decode(reply)?;
     Ok(SourceOrder { source, welcome, order })
 }
 
-/// Like [`order`], with all of the order's fields.
+/// Decodes a source's deletion order like [`order`], but includes the additional fields of `ExtendedOrder`.
 pub fn extended_order(reply: depots::SourceOrder) -> Result<ExtendedSourceOrder, Refusal> {
     let (source, welcome, order) = decode(reply)?;
     Ok(SourceOrder { source, welcome, order })
 }
 
-/// Converts a source's residency policy and the depot's directive under it.
+/// Decodes a source's residency policy from the coordinator's reply, with the actions that the coordinator requests of
+/// this depot under that policy.
 pub fn policy(reply: depots::SourceOrder) -> Result<SourcePolicy, Refusal> {
     let (source, welcome, directive) = decode(reply)?;
     Ok(SourcePolicy { source, welcome, directive })
 }
 
-/// Converts a request to check a source.
+/// Decodes the coordinator's request to check this depot's copy of a source.
 pub fn check(reply: depots::SourceOrder) -> Result<SourceCheck, Refusal> {
     let (source, welcome, state) = decode(reply)?;
     Ok(SourceCheck { source, welcome, state })
 }
 
-/// Parses a page of the snapshots that the depot has confirmed.
+/// Parses one page of the coordinator's list of the snapshots that this depot has confirmed as stored.
 pub fn confirmed(json: &[u8]) -> Result<ConfirmedPage, Refusal> {
     serde_json::from_slice(json).map_err(|_| invalid_response())
 }

@@ -32,7 +32,8 @@ pub struct Repositories {
     root: Storage,
     shared: Option<Arc<SharedRepository>>,
     open: Mutex<BTreeMap<SourceId, Depot>>,
-    /// The contents of the directory's owner file, if it had one when it was opened.
+    /// The contents of the storage directory's owner file at the time of opening, if the file existed. A later change
+    /// means that the directory was unmounted, or taken over by another host.
     owner: Option<Vec<u8>>,
 }
 
@@ -78,8 +79,8 @@ impl Repositories {
         Self { root, shared: None, open: Mutex::new(BTreeMap::new()), owner: None }
     }
 
-    /// Fails if the directory was unmounted or taken over, so that an empty mount point is never treated as an empty
-    /// depot.
+    /// Fails if the storage directory was unmounted, or taken over by another host, so that an empty mount point is
+    /// never treated as an empty depot.
     fn require_same_directory(&self) -> Result<(), BackendError> {
         if self.owner.is_none() || owner_of(&self.root)? == self.owner {
             return Ok(());
@@ -96,7 +97,8 @@ impl Repositories {
         &self.root
     }
 
-    /// Reopens every source. Also returns the number of directories that failed to open, which are logged.
+    /// Reopens and returns every source's repository. Also returns the number of directories that failed to open; each
+    /// failure is logged.
     pub(crate) fn all(&self) -> (Vec<StoredSource>, usize) {
         if self.require_same_directory().is_err() {
             return (Vec::new(), 0);
@@ -125,7 +127,7 @@ impl Repositories {
     fn sources_in(&self, shared: &Arc<SharedRepository>) -> Result<Vec<StoredSource>, DepotError> {
         let files = self.root.open()?;
         let mut sequences: BTreeMap<SourceId, Vec<u64>> = BTreeMap::new();
-        // Opened again so that a damaged `format` file is found.
+        // Open the shared repository again, so that a damaged `format` file is detected.
         for manifest in Depot::open(files.backend)?.backend().list_manifests()?.items {
             sequences.entry(manifest.source).or_default().push(manifest.sequence);
         }
@@ -139,7 +141,7 @@ impl Repositories {
     }
 
     fn reopen(&self, at: &Storage, domain: DomainId, source: SourceId) -> Result<StoredSource, DepotError> {
-        // Waits for a repository that is being created.
+        // Take the lock briefly, to wait for any repository creation that is in progress.
         drop(self.open.lock());
         let files = at.open()?;
         let depot = Depot::open(files.backend)?;
@@ -212,7 +214,7 @@ impl Stores for Repositories {
                 let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(directory).map_err(BackendError::from)?);
                 Ok(durable_replace(&disk, FORMAT, &format.to_json()?).map_err(BackendError::from)?)
             }
-            // Objects are never replaced.
+            // Objects in an object store are never replaced, so a corrupt `format` object can't be repaired.
             Storage::Store(_) if stored.is_some() => Err(FormatError::Damaged.into()),
             Storage::Store(_) => Depot::create(at.open()?.backend, format).map(drop),
         }

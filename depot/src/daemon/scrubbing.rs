@@ -31,16 +31,17 @@ use super::repositories::{Repositories, StoredSource};
 use super::{DaemonError, Settings};
 use crate::server::{Damage, Maintenance};
 
-/// The file that stores the progress of the current round.
+/// The file that stores the progress of the current scrub round (one pass over all files).
 const ROUND_FILE: &str = "scrub.json";
 /// The file that stores the number of the latest scrub request.
 const REQUEST_FILE: &str = "scrub-request";
-/// Interval between checks for a due slice or a new request.
+/// How often the scrub checks whether its next slice (1/256 of the files) is due, or an operator has requested a full
+/// scrub.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The first and the longest delay between repair attempts. The delay doubles after each attempt.
 const REPAIR_BACKOFF: (Duration, Duration) = (Duration::from_secs(5), Duration::from_mins(10));
 
-/// A depot's scrub, as seen from another process.
+/// A handle with which another process reads a depot's scrub progress and requests a scrub.
 pub struct Scrub {
     home: Home,
     asked: u64,
@@ -66,7 +67,7 @@ impl Scrub {
         Ok(self.home.write(REQUEST_FILE, &self.asked.to_string())?)
     }
 
-    /// Whether a request is pending that the depot has not started.
+    /// Whether a scrub has been requested that the depot has not started yet.
     pub const fn is_asked(&self) -> bool {
         self.asked != self.round.asked
     }
@@ -98,9 +99,10 @@ pub(super) struct Scrubber<'a> {
     unrecorded: BTreeSet<SourceId>,
     /// Number of directories that failed to open. Each counts as a damaged file.
     unopened: usize,
-    /// Slices that were scrubbed while a damaged keyring, manifest or directory hid some of their files.
+    /// The slices (groups of files) that were scrubbed incompletely, because a damaged keyring, manifest or directory
+    /// kept the scrub from finding some of their files.
     incomplete_slices: BTreeSet<u8>,
-    /// Slices to scrub again before any other.
+    /// The slices (groups of files) to scrub again before the regular schedule continues.
     rescan: BTreeSet<u8>,
     journal: JournalScrub,
     status: watch::Sender<Progress>,
@@ -168,13 +170,14 @@ impl<'a> Scrubber<'a> {
         self.unopened + self.damaged.values().map(Damage::files).sum::<usize>()
     }
 
-    /// Counts the damaged files that hide other files: the keyring verifies the manifests, and the manifests list the
-    /// packs.
+    /// Counts the damaged files that keep the scrub from reaching other files. The keyring is needed to verify the
+    /// manifests, and the manifests are needed to list the packs.
     fn hiding_files(&self) -> usize {
         self.damaged_files() - self.damaged.values().map(|damage| damage.packs.len()).sum::<usize>()
     }
 
-    /// Queues the incompletely scrubbed slices again if fewer damaged files now hide other files.
+    /// Queues the incompletely scrubbed slices again if `hiding_files` has fallen below `hiding_before`. A repaired
+    /// keyring, manifest or directory may reveal files that the scrub could not reach earlier.
     fn requeue_incomplete_slices(&mut self, hiding_before: usize) {
         if self.hiding_files() < hiding_before {
             self.rescan.append(&mut self.incomplete_slices);
@@ -190,7 +193,7 @@ impl<'a> Scrubber<'a> {
         all
     }
 
-    /// Scrubs one slice of all sources.
+    /// Scrubs one slice (1/256 of the files) of every source.
     async fn read(&mut self, slice: u8) {
         let hiding = self.hiding_files();
         for folder in self.open().await {
@@ -216,7 +219,8 @@ impl<'a> Scrubber<'a> {
         self.round.mended = self.round.mended.saturating_add(repaired);
     }
 
-    /// Reports the damage, so that the affected copies stop counting before their repair begins.
+    /// Reports the damaged files to the coordinator, so that it stops counting this depot's copies of the affected
+    /// snapshots before the repair begins.
     async fn record(&mut self) {
         self.unrecorded = self.damaged.keys().copied().collect();
         for order in self.maintenance.group.checks().await.unwrap_or_default() {
@@ -285,7 +289,8 @@ impl<'a> Scrubber<'a> {
             [self.damaged_files(), self.unrecorded_files()].map(|files| (files + self.journal.damaged_files()) as u64);
         self.status.send_modify(|status| status.unrecorded = unrecorded);
         let Self { round, damaged, incomplete_slices, rescan, .. } = self;
-        // The damage count does not fall until all suspect slices have been scrubbed again.
+        // While slices are waiting to be scrubbed again, `found` may be too low, so don't lower the count of damaged
+        // files yet.
         round.damaged = if rescan.is_empty() { found } else { found.max(round.damaged) };
         round.suspects =
             damaged.values().flat_map(slice::of_damage).chain(incomplete_slices.union(rescan).copied()).collect();

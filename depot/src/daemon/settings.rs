@@ -70,7 +70,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// The default leaves enough space for manifests, and for an operator to deal with a full volume.
+/// The default free-space minimum. It leaves enough space for manifests, and for an operator to deal with a full
+/// volume.
 const fn free_bytes_min() -> u64 {
     5 << 30
 }
@@ -101,7 +102,7 @@ impl Settings {
         if self.fips { CipherSuite::Fips } else { CipherSuite::Blake3 }
     }
 
-    /// Returns the directory of the repositories of the depot in `home`, which applies if it has no object store.
+    /// Returns the directory in which the depot at `home` stores its repositories, unless it uses an object store.
     pub fn data_directory(&self, home: &Path) -> PathBuf {
         home.join(self.directory.as_deref().unwrap_or(Path::new("data")))
     }

@@ -50,7 +50,7 @@ fn packs_by_source(backend: &dyn RepositoryReader) -> Result<BTreeMap<SourceId, 
         let len = usize::try_from(stored.bytes).map_or(PackHeader::LEN_MAX, |bytes| bytes.min(PackHeader::LEN_MAX));
         match PackHeader::parse(&backend.read_pack(stored.pack, 0, len)?) {
             Ok(header) => packs.entry(header.identity.source).or_default().push(stored.pack),
-            // The pack was unreadable in the original repository too.
+            // Skipping the pack loses nothing, because it was unreadable in the original repository too.
             Err(error) => tracing::warn!(pack = %stored.pack, %error, "a pack belongs to no source and was skipped"),
         }
     }

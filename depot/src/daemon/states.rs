@@ -5,7 +5,7 @@
 //! ```
 //!
 //! This module decides when a backup is taken and how many are kept. The coordinator chooses the depots that keep them.
-//! A backup is read in full before it gets its final name, but only a coordinator can validate its rows.
+//! A backup is read in full before it gets its final name, but only a coordinator can validate the state rows in it.
 
 use std::io;
 use std::path::Path;
@@ -24,23 +24,24 @@ use super::coordinator_client::CoordinatorClient;
 use crate::backend::{BackendError, DirectoryBackend, Sequential, StateName, StateStore as _};
 use crate::server::Refusal;
 
-/// The directory of the backups, relative to the depot's directory.
+/// The directory of the cluster state backups, relative to the depot's directory.
 pub const FOLDER: &str = "group";
-/// The temporary file of a backup that is being received.
+/// The temporary file of a cluster state backup that is being received.
 const INCOMING_FILE: &str = "arriving";
-/// The file that stores the time of the newest backup, by this host's clock.
+/// The file that stores the time of the newest cluster state backup, by this host's clock.
 const LAST_BACKUP_FILE: &str = "state-kept";
-/// Interval between backups.
+/// Interval between backups of the cluster state.
 const BACKUP_INTERVAL: Duration = Duration::from_hours(1);
-/// Number of backups kept per cluster: one day's worth.
+/// Number of cluster state backups kept per cluster: one day's worth.
 const BACKUPS_KEPT: usize = 24;
-/// The interval between checks for a due backup, and the delay after a failed backup.
+/// How often to check whether a cluster state backup is due, and the delay after a failed backup.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_mins(1);
-/// Timeout for the leader's next chunk. The leader copies its database before it sends the first chunk.
+/// Timeout for the next chunk of a cluster state backup. The leader copies its database before it sends the first
+/// chunk.
 const CHUNK_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// Takes a backup every hour, while the coordinator wants this depot to keep backups.
+/// Backs up the cluster state every hour, for as long as the coordinator wants this depot to keep such backups.
 pub(super) async fn back_up_cluster_state(
     home: &Home,
     group: &Arc<CoordinatorClient>,
@@ -122,7 +123,7 @@ impl BackupStore {
         }
     }
 
-    /// Fails if the volume is low on space, because packs have priority.
+    /// Fails if the volume is low on space, because packs have priority over cluster state backups.
     fn require_free_space(&self) -> Result<(), Refusal> {
         let has_room = self.disk.free_space().map_or(true, |free| free > self.free_bytes_min);
         has_room.then_some(()).ok_or_else(|| Refusal::new(Code::NoSpace, "the volume has no more space for it"))
@@ -137,7 +138,8 @@ impl BackupStore {
             read.map_err(|error| Refusal::new(Code::StateBackupDamaged, chain_of(&error)))?;
         let state = StateName { cluster, epoch, index };
         match self.backend.adopt_state(INCOMING_FILE, state) {
-            // Backups taken at the same log entry contain the same state.
+            // An existing backup of this name is not an error: backups taken at the same Raft log entry contain the
+            // same state.
             Ok(()) | Err(BackendError::StateExists { .. }) => {}
             Err(error) => return Err(error.into()),
         }

@@ -25,7 +25,7 @@ pub(super) struct MergedRepositories {
 }
 
 impl MergedRepositories {
-    /// Opens the repositories of the keyring's domain, and merges their keyrings into it.
+    /// Opens the per-source repositories of `keyring`'s domain, and merges each repository's keyring into `keyring`.
     pub(super) fn open(root: &Storage, mut keyring: Keyring) -> Result<Self, DepotError> {
         let format = DepotFormat { profile: keyring.profile(), domain: keyring.domain() };
         let children = match root.join(&format.domain.to_string()).children() {

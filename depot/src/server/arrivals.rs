@@ -20,7 +20,7 @@ use crate::backend::{BackendError, PackSink};
 use crate::depot::{Depot, DepotError};
 use crate::verify::scrub_pack;
 
-/// Maximum number of partial packs that are kept for a source.
+/// Maximum number of partially received packs that are kept for a source.
 const PARTS_MAX: usize = 64;
 
 impl From<DiskError> for Refusal {
@@ -32,7 +32,8 @@ impl From<DiskError> for Refusal {
 impl From<BackendError> for Refusal {
     fn from(error: BackendError) -> Self {
         match (&error, error.code()) {
-            // The peer should try again, and must not be reported for an outage of this depot's store.
+            // An outage of this depot's object store is not the peer's fault. Answer `Busy`, so that the peer retries
+            // and no incident is reported against it.
             (BackendError::Store(_), code) if error.is_outage() || code == Code::DepotUnreachable => {
                 Self::new(Code::Busy, chain_of(&error))
             }
@@ -61,7 +62,7 @@ impl From<PackCheckError> for Refusal {
 pub(super) struct Budget {
     limits: Limits,
     capacity: Arc<Capacity>,
-    /// The bytes that the source uses in this depot; counted only if the depot limits them.
+    /// The bytes that the source uses in this depot. They are counted only if the depot has a per-source size limit.
     pub(super) held: u64,
     /// The bytes left under the quota of the source's backup policy, if it has a quota.
     pub(super) quota_left: Option<u64>,
@@ -96,17 +97,17 @@ impl Budget {
     }
 }
 
-/// The objects that one upload is receiving.
+/// The objects (packs, manifests and keyrings) that one upload is receiving.
 pub(super) struct Arrivals {
     depot: Depot,
     source: SourceId,
     budget: Budget,
-    /// Whether partial packs may exist.
+    /// Whether the depot may hold partially received packs of the source.
     has_parts: bool,
     in_progress: BTreeMap<TransferId, Arrival>,
 }
 
-/// An object that is being received, or has been received and is not stored yet.
+/// A pack, manifest or keyring that is being received, or has been received and is not stored yet.
 pub(super) enum Arrival {
     Pack(Box<PackArrival>),
     Manifest { sequence: u64, bytes: Vec<u8> },
@@ -123,7 +124,8 @@ pub(super) struct PackArrival {
 }
 
 impl Arrivals {
-    /// Starts with no objects, and limits the number of partial packs that earlier uploads left behind.
+    /// Creates an empty set of incoming objects. If earlier uploads left more than `PARTS_MAX` partially received
+    /// packs, the excess is deleted.
     pub(super) fn new(depot: Depot, source: SourceId, site: &ServerContext) -> Self {
         let parts = depot.backend().limit_parts(source, PARTS_MAX).unwrap_or_else(|error| {
             tracing::warn!(%source, %error, "failed to remove incomplete packs");
@@ -145,7 +147,8 @@ impl Arrivals {
     }
 
     /// Looks up packs by id and expected root. A stored pack with a different root is corrupt or is a different pack.
-    /// It is reported as absent, and [`PackArrival::keep`] distinguishes the two cases.
+    /// Such a pack is reported as absent, and [`PackArrival::keep`] distinguishes the two cases when the agent sends it
+    /// again.
     pub(super) fn look_up(&self, packs: &[(PackId, MerkleRoot)]) -> Vec<Result<Found, Refusal>> {
         Presence { backend: self.depot.backend().as_ref(), source: self.source, has_parts: self.has_parts }.of(packs)
     }
@@ -183,7 +186,7 @@ impl Arrivals {
     /// Feeds the stored prefix of a pack to `check`, as if it had just been received.
     fn check_stored_prefix(&self, pack: PackId, kept: u64, check: &mut PackCheck) -> Result<(), Refusal> {
         let part = self.depot.backend().open_part(self.source, pack)?.ok_or(BackendError::NoPack { pack })?;
-        // After a failed sync, the page cache may differ from the disk.
+        // Evict the file from the page cache, because after a failed sync the cached pages may differ from the disk.
         part.forget();
         let mut at = 0;
         while at < kept {
@@ -208,8 +211,8 @@ impl Arrivals {
                 }
                 let written = arrival.sink.write(piece);
                 if written.is_err() {
-                    // This may have been the last piece, and the check has seen every byte, so the pack must not be
-                    // committed.
+                    // Abandon the pack so that it can't be committed. If the failed write was the last piece, `check`
+                    // has seen every byte and would accept the incomplete file.
                     self.in_progress.remove(&intake);
                 }
                 Ok(written?)
@@ -240,8 +243,9 @@ impl PackArrival {
         Ok(sink.commit_replacing()?)
     }
 
-    /// Stores the pack durably under its final name. An existing file must be identical or corrupt. An invalid pack is
-    /// discarded entirely: its first bytes may have been corrupted on this depot, and the agent may send it again.
+    /// Stores the pack durably under its final name. If a file of that name exists, it must be identical or corrupt. An
+    /// invalid pack is discarded entirely, including any prefix kept from an earlier transfer: the prefix may have been
+    /// corrupted on this depot, and the agent may send the whole pack again.
     pub(super) fn keep(self, depot: &Depot, source: SourceId) -> Result<MerkleRoot, Refusal> {
         let Self { pack, bytes, sink, check, is_resumed } = self;
         let root = match check.finish() {
@@ -258,7 +262,8 @@ impl PackArrival {
             Err(BackendError::PackExists { .. }) => {
                 let another =
                     || Refusal::new(Code::Damaged, format!("pack {pack} already exists with different contents"));
-                // A pack that is temporarily unreadable may still be intact.
+                // If the existing pack can't be read, answer `Busy` instead of replacing it, because it may still be
+                // intact.
                 let found = scrub_pack(depot.backend().as_ref(), pack, None);
                 if found.map_err(|error| Refusal::new(Code::Busy, error.to_string()))?.is_none() {
                     let stored = identify(depot.backend().open_pack(pack)?.as_ref())?;
@@ -307,8 +312,9 @@ pub(super) fn verify_manifest(
     Ok(manifest)
 }
 
-/// Checks a received manifest. It may be stored only when everything that its snapshot needs is stored: its own packs
-/// and, for an increment, the previous manifest, which passed the same check.
+/// Checks that a received manifest may be stored. Everything that its snapshot needs must be stored already: the packs
+/// that it adds and, for an increment, the previous manifest. The previous manifest passed this same check, so the rest
+/// of the chain is covered.
 pub(super) fn check_manifest(
     depot: &Depot,
     signers: &[VerifyingKey],
@@ -339,7 +345,7 @@ pub(super) fn bytes_of(depot: &Depot) -> u64 {
     depot.backend().list_packs().map(|packs| packs.items.iter().map(|pack| pack.bytes).sum()).unwrap_or_default()
 }
 
-/// Whether a manifest is stored, which implies that all files that its snapshot needs are too.
+/// Whether a manifest is stored. A stored manifest implies that all the files that its snapshot needs are stored too.
 pub(super) fn has_manifest(depot: &Depot, source: SourceId, sequence: u64) -> Result<bool, BackendError> {
     match depot.backend().read_manifest(source, sequence) {
         Ok(_) => Ok(true),

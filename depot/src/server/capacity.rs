@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 pub struct Capacity {
     limit: u64,
     used: AtomicU64,
-    /// The size of the latest pack that was refused for lack of space, until one is accepted.
+    /// The size of the latest pack that was refused for lack of space. It is reset to 0 when any pack is accepted.
     refused: AtomicU64,
 }
 
@@ -26,7 +26,7 @@ impl Capacity {
         Self { limit, used: AtomicU64::new(0), refused: AtomicU64::new(0) }
     }
 
-    /// Sets the used bytes to the result of a count.
+    /// Sets the used bytes to the result of counting the stored files.
     pub fn set_used(&self, bytes: u64) {
         self.used.store(bytes, Relaxed);
     }
@@ -53,8 +53,8 @@ impl Capacity {
         self.refused.store(bytes, Relaxed);
     }
 
-    /// Returns the bytes that the depot can accept, given its volume's usable space; 0 while a refused pack still does
-    /// not fit.
+    /// Returns how many more bytes the depot can accept, given the usable space `on_volume`. Returns 0 as long as the
+    /// most recently refused pack still would not fit.
     pub fn free_bytes(&self, on_volume: Option<u64>) -> u64 {
         let free = self.limit.saturating_sub(self.used.load(Relaxed)).min(on_volume.unwrap_or(u64::MAX));
         if free < self.refused.load(Relaxed) { 0 } else { free }

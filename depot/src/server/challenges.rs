@@ -27,7 +27,8 @@ use crate::verify::scrub_pack;
 
 /// Number of bytes that a challenge requests.
 const CHALLENGE_BYTES: u64 = 64 << 10;
-/// Maximum number of snapshots searched for one that added a pack. A snapshot of unchanged data adds none.
+/// The maximum number of snapshots to search when looking for a pack to use in a challenge. A snapshot of unchanged
+/// data adds no pack.
 const SEARCH_DEPTH_MAX: usize = 64;
 
 /// The result of a challenge.
@@ -52,14 +53,15 @@ impl ChallengeResult {
     }
 }
 
-/// Whether an error counts as no response: the peer is unreachable, may respond later, or was denied by the
-/// coordinator.
+/// Whether an error counts as an unanswered challenge: the peer is unreachable, the error is transient, or the
+/// coordinator denied the read.
 const fn is_no_response(code: Code) -> bool {
     is_transient(code) || matches!(code, Code::DepotUnreachable | Code::GroupRefused)
 }
 
 impl Server {
-    /// Challenges peer depots for bytes of a source. A peer is challenged only for packs for which it has a receipt.
+    /// Challenges peer depots for bytes of a source. A peer is challenged only for packs for which it has signed a
+    /// receipt.
     pub async fn challenge(
         &self,
         assignment: &Assignment,
@@ -72,7 +74,8 @@ impl Server {
             None => Ok(Vec::new()),
         });
         for challenge in drawn.await?? {
-            // Query the coordinator before the peer, so that a peer that signs in between is not wrongly accused.
+            // Ask the coordinator who has signed a receipt before challenging the peers. In the opposite order, a peer
+            // that stored the pack and signed between the two steps would be wrongly accused.
             let signers = self.site.group.signers_of(challenge.pack.pack).await?;
             for (depot, other) in others.iter().filter(|(depot, _)| signers.contains(depot)).cloned() {
                 let asked = challenge.clone();
@@ -108,8 +111,8 @@ struct Challenge {
 }
 
 impl Challenge {
-    /// Chooses one challenge for the newest snapshot that added packs, which a rolled-back depot loses first, and one
-    /// for a random snapshot.
+    /// Chooses two challenges: one from a random snapshot, and one from the newest snapshot that added packs. The
+    /// newest snapshot is the first that a depot loses if its storage is rolled back.
     fn draw(
         here: &Depot,
         source: SourceId,
@@ -118,7 +121,8 @@ impl Challenge {
     ) -> Result<Vec<Self>, Refusal> {
         let (mut places, mut drawn, forgotten) =
             (here.sequences(source)?, Vec::new(), here.tombstones(source)?.forgotten);
-        // A peer may delete the packs of a forgotten snapshot before this depot learns that it was collected.
+        // Skip forgotten snapshots, because a peer may delete their packs before this depot learns that they were
+        // collected.
         places.retain(|sequence| !forgotten.contains(*sequence));
         let Some(any) = choose_random(&places, entropy)? else { return Ok(drawn) };
         for newest in BTreeSet::from([any, places.last().copied().unwrap_or(any)]) {
@@ -153,7 +157,8 @@ impl Challenge {
         match other.backend().read_manifest(source, sequence) {
             Ok(given) if !is_it(&given) => return Ok(Err(IncidentKind::FalseCopy)),
             Err(error) if is_no_response(error.code()) => return Ok(Ok(ChallengeResult::Silent)),
-            // Receipts cover only packs, so the manifest may still be in transit.
+            // A missing manifest is not an incident: the peer's receipt covers only packs, so the manifest may still be
+            // in transit.
             _ => {}
         }
         let len = usize::try_from(bytes.min(CHALLENGE_BYTES)).unwrap_or_default();

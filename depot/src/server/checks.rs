@@ -41,11 +41,11 @@ pub struct SourceCheck {
     pub source: SourceId,
     /// The source's keys and domain.
     pub welcome: SourceInfo,
-    /// What the coordinator has recorded about this copy.
+    /// What the coordinator has recorded about this depot's copy of the source.
     pub state: CopyState,
 }
 
-/// The schedule of the checks.
+/// The schedule on which this depot checks its copy of each source for damage.
 #[derive(Default)]
 pub(super) struct Checks {
     pub(super) wake: Notify,
@@ -55,7 +55,7 @@ pub(super) struct Checks {
 #[derive(Clone, Copy)]
 struct LatestCheck {
     ended: MonotonicTime,
-    /// The delay before the snapshots with recorded damage are read again, and the time at which it ends.
+    /// The delay before the snapshots with recorded damage are read again, and the time at which that delay ends.
     retry: Option<(Duration, MonotonicTime)>,
     /// Number of snapshots that lacked a file in the latest routine check. A decrease means that files have reappeared.
     listed: Option<u64>,
@@ -73,7 +73,8 @@ impl ServerContext {
         Ok(snapshots)
     }
 
-    /// Reports the missing files of the newest chain, and returns whether there are any. It blocks on the storage.
+    /// Reports the missing files of the source's newest chain to the coordinator, and returns whether there are any.
+    /// Performs blocking storage I/O.
     pub(super) async fn check_chain(
         &self,
         depot: &Depot,
@@ -98,7 +99,8 @@ impl ServerContext {
 }
 
 impl Server {
-    /// Checks a copy and records the result. The `suspects` are read in full too.
+    /// Checks this depot's copy of a source, and reports the result to the coordinator. Snapshots with a file in
+    /// `suspects` are read in full, in addition to those that `order` requires.
     pub async fn check(&self, order: &SourceCheck, suspects: &Damage) -> Result<Checked, Refusal> {
         let checked = self.find_damage(order, order.state.to_read(), suspects).await?;
         self.site.record(order.source, &order.state, &checked).await.map(|()| checked)
@@ -106,7 +108,8 @@ impl Server {
 
     async fn find_damage(&self, order: &SourceCheck, read: Sequences, suspects: &Damage) -> Result<Checked, Refusal> {
         let SourceCheck { source, ref welcome, .. } = *order;
-        // The files are listed after this request, so a snapshot that arrives in between is not reported as missing.
+        // Fetch the confirmed snapshots before listing the files. In the opposite order, a snapshot that arrived
+        // between the two steps would be reported as missing.
         let confirmed = self.site.confirmed(source, Extent::All).await?;
         let is_suspect = |it: &&Confirmed| {
             suspects.manifests.contains(&it.sequence)
@@ -135,7 +138,7 @@ impl Server {
 }
 
 impl Maintenance {
-    /// Checks and repairs the copies, for as long as the depot runs.
+    /// Checks and repairs this depot's copy of each source, for as long as the depot runs.
     pub async fn keep_checked(&self, clock: &dyn Clock) {
         let (checks, mut routine_at) = (&self.server.checks, clock.monotonic());
         loop {
@@ -151,12 +154,12 @@ impl Maintenance {
                 wait = retry_at.map_or(routine_at, |at| at.min(routine_at)).since(clock.monotonic());
             }
             drop(tokio::time::timeout(wait.min(ROUTINE_INTERVAL), checks.wake.notified()).await);
-            // Requests that arrive together share a pass.
+            // Wait briefly, so that one pass handles all the check requests that arrive together.
             pause(Duration::from_millis(200)).await;
         }
     }
 
-    /// Checks the copies that are due. Returns the time spent on routine checks that found nothing.
+    /// Checks each source whose check is due. Returns the time spent on routine checks that found no damage.
     async fn check_due(&self, mut orders: Vec<SourceCheck>, is_routine: bool, clock: &dyn Clock) -> Duration {
         let latest = {
             let mut all = locked(&self.server.checks.latest);
@@ -203,7 +206,8 @@ impl Maintenance {
         spent
     }
 
-    /// Returns whether the copy is still damaged. `charges` caches the depot's assignments for one pass.
+    /// Checks and repairs this depot's copy of a source, and returns whether it is still damaged. `assignments` caches
+    /// the depot's assignments during one pass over the sources.
     async fn check_and_repair(
         &self,
         order: SourceCheck,
@@ -215,7 +219,8 @@ impl Maintenance {
             return Ok(false);
         }
         if snapshots != order.state.damaged {
-            // Replication copies the snapshots that have no manifest. It needs the tombstones, which may be gone too.
+            // Wake replication to copy the snapshots whose manifests are missing. Replication needs the tombstones,
+            // which may be missing too, so also repeat the deletion order that stores them.
             server.collections.repeat(source);
             server.gaps.notify_one();
         }

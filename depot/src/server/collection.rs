@@ -1,11 +1,12 @@
-//! Executes the coordinator's deletion orders, subject to two fences.
+//! Executes the coordinator's deletion orders, with safeguards for concurrent reads and uploads.
 //!
 //! - **Reads.** No file of a source is deleted while an operator reads that source from this depot.
-//! - **Uploads.** A pack that no manifest lists is an orphan only once a backup that started after the pack was seen
-//!   has committed, and the trash period has passed. The removal of a whole copy holds the source's writer slot, and an
-//!   agent's upload preempts it. A surplus copy stays until its packs that have a receipt but no manifest are orphans
-//!   too: the coordinator releases only the receipts of committed snapshots, and a later commit would count the
-//!   remaining receipts.
+//! - **Uploads.** A pack that no manifest lists may belong to an upload in progress. It counts as an orphan only when
+//!   the trash period has passed, and a backup has both started and committed since the pack was first seen. The
+//!   removal of a whole copy runs as the source's only writer, and an agent's upload preempts it. A surplus copy may
+//!   contain packs with a receipt but no manifest, and is kept until those packs are orphans too. The reason is that
+//!   the coordinator releases only the receipts of committed snapshots, and a later commit would count the remaining
+//!   receipts.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,19 +30,20 @@ use crate::Depot;
 use crate::backend::{BackendError, Deletion, StoredPack};
 use crate::gc::{Collector, Swept};
 
-/// Number of snapshots whose copies are released in one request.
+/// The maximum number of snapshots in one `release_copies` request, which makes the coordinator stop counting this
+/// depot's copies of them.
 const RELEASE_BATCH_SIZE: u64 = 16;
 /// Interval between renewals of Object Locks. The shortest lock lasts a day.
 const RENEWAL_INTERVAL: Duration = Duration::from_hours(12);
 
-/// An order, with the source to which it applies.
+/// A deletion order, with the source to which it applies.
 #[derive(Clone, Debug)]
 pub struct SourceOrder<O = Order> {
     /// The source.
     pub source: SourceId,
     /// The source's keys and domain.
     pub welcome: SourceInfo,
-    /// The order.
+    /// The coordinator's deletion order for the source.
     pub order: O,
 }
 
@@ -55,13 +57,14 @@ impl From<SourceOrder> for ExtendedSourceOrder {
 }
 
 impl ExtendedSourceOrder {
-    /// How often the source's files are examined while its order stays the same.
+    /// How often the source's files are searched for garbage while its deletion order is unchanged.
     pub(super) fn interval(&self) -> Duration {
         Duration::from_millis((self.order.trash_ms / 4).clamp(1_000, 6 * HOUR_MS))
     }
 }
 
-/// The reads in progress, and the findings of earlier passes. After a restart, the waiting periods begin again.
+/// The in-memory state of garbage collection: the reads in progress, which block deletion, and what earlier passes
+/// found. It is lost on restart, so the waiting periods before deletion then begin again.
 #[derive(Default)]
 pub(super) struct Collections {
     readers: Mutex<BTreeMap<SourceId, usize>>,
@@ -72,13 +75,13 @@ pub(super) struct Collections {
 
 #[derive(Default)]
 struct Progress {
-    /// The version and role of the order that was last carried out, and when.
+    /// The last deletion order that was carried out: its version, this depot's role in it, and when it was carried out.
     finished: Option<(u64, Role, MonotonicTime)>,
     renewed: Option<MonotonicTime>,
     /// For each pack without a manifest, a cluster time at which the pack already existed.
     unnamed: BTreeMap<PackId, Option<u64>>,
     surplus_since_ms: Option<u64>,
-    /// Whether the last order came from a cluster that does not prune manifests.
+    /// Whether the latest deletion order came from a cluster that keeps the manifests of collected snapshots.
     keeps_manifests: bool,
 }
 
@@ -96,7 +99,7 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Collections {
-    /// Makes the next pass execute a source's order again, even if it is unchanged.
+    /// Makes the next garbage collection pass execute a source's deletion order again, even if the order is unchanged.
     pub(super) fn repeat(&self, source: SourceId) {
         locked(&self.progress).entry(source).or_default().finished = None;
     }
@@ -106,7 +109,8 @@ impl Collections {
         locked(&self.progress).get(&source).is_some_and(|it| it.keeps_manifests)
     }
 
-    /// Whether a whole copy may be removed: it has no reader, and no agent is adding to its journal.
+    /// Whether this depot's whole copy of `source` may be removed: nobody is reading it, and no agent is adding to its
+    /// journal.
     pub(super) fn is_unused(&self, source: SourceId) -> bool {
         self.is_unread(source) && self.journals.count(source) == 0
     }
@@ -117,10 +121,12 @@ impl Collections {
 }
 
 impl Progress {
-    /// Returns the packs without a manifest that no upload will ever commit.
+    /// Returns the packs in `unnamed` that no upload will ever commit. `unnamed` contains the packs that no manifest
+    /// lists.
     fn orphans(&mut self, unnamed: Vec<StoredPack>, order: &Order) -> Vec<StoredPack> {
-        // The order was fetched before the packs were listed, so a newly seen pack might not have existed at the
-        // order's time. Record that time only for packs that an earlier pass has seen.
+        // Record for each pack a cluster time at which it already existed. `order.cluster_ms` is such a time only if an
+        // earlier pass saw the pack: the order was fetched before this pass listed the packs, so a newly seen pack may
+        // be newer than the order.
         let since = |it: &StoredPack| (it.pack, self.unnamed.get(&it.pack).map(|ms| ms.unwrap_or(order.cluster_ms)));
         self.unnamed = unnamed.iter().map(since).collect();
         let is_due = |ms: u64| {
@@ -130,7 +136,7 @@ impl Progress {
         unnamed.into_iter().filter(|it| self.unnamed.get(&it.pack).copied().flatten().is_some_and(is_due)).collect()
     }
 
-    /// Whether the copy has been surplus for a whole trash period.
+    /// Whether this depot's copy of the source has been surplus (no longer needed) for a whole trash period.
     fn is_surplus(&mut self, order: &Order) -> bool {
         self.surplus_since_ms =
             (order.role == Role::Surplus).then(|| self.surplus_since_ms.unwrap_or(order.cluster_ms));
@@ -151,7 +157,8 @@ impl Server {
         self.checks.wake.notify_one();
     }
 
-    /// Executes an order if it is due, and reports the result. Returns `false` if it should be retried soon.
+    /// Executes a deletion order if it is due, and reports the result to the coordinator. Returns `false` if the order
+    /// should be retried soon.
     pub async fn collect(&self, ordered: SourceOrder) -> bool {
         self.execute_order(ordered.into()).await
     }
@@ -174,8 +181,8 @@ impl Server {
             is_surplus
         };
         if order.role == Role::Surplus && !order.unabsorbed().is_empty() {
-            // A depot that stood in for another might hold nothing but segments. Trigger an inventory, from which the
-            // replicas learn of this copy.
+            // A depot that temporarily replaced another might hold only journal segments, which have no receipts.
+            // Trigger an inventory, so that the source's assigned depots learn that this copy exists.
             self.examined.forget(source);
         }
         let mut report = Report { version: order.version, ..Report::default() };
@@ -210,7 +217,7 @@ impl Server {
         true
     }
 
-    /// Runs one pass of an order. Returns `None` if the depot has no data of the source.
+    /// Executes a deletion order once. Returns `None` if the depot has no data of the source.
     async fn carry_out(&self, ordered: ExtendedSourceOrder, is_surplus: bool) -> Result<Option<Swept>, Refusal> {
         let (source, is_removal) = (ordered.source, is_surplus || ordered.order.role == Role::Erased);
         let (site, collections, runtime) = (Arc::clone(&self.site), Arc::clone(&self.collections), Handle::current());
@@ -253,7 +260,7 @@ pub(super) fn release_all(
     Ok(())
 }
 
-/// One execution of an order.
+/// One execution of a deletion order.
 struct Pass {
     site: Arc<ServerContext>,
     collections: Arc<Collections>,
@@ -262,8 +269,8 @@ struct Pass {
 }
 
 impl Pass {
-    /// Opens the source's repository and updates its tombstones. A new replica gets the tombstones before it copies
-    /// anything.
+    /// Opens the source's repository and updates its tombstones. If the source is newly assigned to this depot, the
+    /// repository is created here, so that the tombstones are stored before replication copies anything.
     fn open(&mut self) -> Result<Option<Depot>, Refusal> {
         let SourceOrder { source, ref welcome, ref mut order } = self.ordered;
         let depot = if order.role == Role::Replica && order.version > 0 {
@@ -277,7 +284,8 @@ impl Pass {
         Ok(depot)
     }
 
-    /// Deletes hidden object versions, because delete markers may hide a whole repository.
+    /// Deletes the source's object versions that delete markers hide. In an object store, delete markers can make a
+    /// whole repository seem absent while its data still exists.
     fn erase_hidden(&self) -> Result<Option<Swept>, Refusal> {
         Ok(
             match self
@@ -303,7 +311,7 @@ impl Pass {
         garbage.collected.extend(self.with_progress(|progress| progress.orphans(garbage.orphans, order)));
         let now = self.site.clock.monotonic();
         if self.with_progress(|progress| progress.renewed.is_none_or(|at| now.since(at) >= RENEWAL_INTERVAL)) {
-            // The locks of a surplus copy must be allowed to expire.
+            // Don't renew the Object Locks of a surplus copy: they must expire so that the copy can be deleted.
             if order.role != Role::Surplus {
                 collector.renew_all_locks(order, self.site.clock.wall())?;
             }

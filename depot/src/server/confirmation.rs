@@ -1,4 +1,5 @@
-//! Confirms stored manifests to the coordinator, which counts a depot for a snapshot only after that.
+//! Confirms stored manifests to the coordinator, which counts a depot's copy of a snapshot only once the manifest is
+//! confirmed.
 //!
 //! A manifest is confirmed as soon as it is stored. A confirmation that gets lost is requested again by the coordinator.
 
@@ -10,7 +11,8 @@ use super::{Refusal, ServerContext};
 use crate::depot::Depot;
 
 impl ServerContext {
-    /// Confirms stored manifests. A failure is only logged, because the manifests are durable either way.
+    /// Tells the coordinator that this depot stores these manifests. A failure is only logged, because the manifests
+    /// are durable either way.
     pub(super) async fn confirm_manifests(&self, depot: &Depot, source: SourceId, epoch: u64, sequences: &[u64]) {
         if let Err(refusal) = self.register_manifests(depot, source, epoch, sequences).await {
             tracing::info!(%source, %refusal, "failed to confirm manifests; the coordinator will request them again");
@@ -26,7 +28,8 @@ impl ServerContext {
     ) -> Result<(), Refusal> {
         let mut sequences = sequences.to_vec();
         if sequences.len() > 1 {
-            // Skip pruned snapshots, because the coordinator would keep their confirmations for ever.
+            // Skip collected snapshots whose manifests need not be kept, because the coordinator would store their
+            // confirmations for ever.
             let prunable = depot.tombstones(source)?.prunable();
             sequences.retain(|it| !prunable.contains(*it));
         }
@@ -41,8 +44,9 @@ impl ServerContext {
 
 /// Returns the sequence numbers in `stored` to confirm, given those that the coordinator lists as `unconfirmed`.
 ///
-/// `CONFIRMS_MANIFESTS` tells the coordinator to count this depot only for confirmed manifests. It comes last, so that
-/// the depot's copies of older snapshots count throughout.
+/// The special number `CONFIRMS_MANIFESTS` tells the coordinator to count this depot's copy of a snapshot only if its
+/// manifest is confirmed. That number comes last, so that the copies of older snapshots are confirmed first and never
+/// stop counting.
 pub(super) fn requested(stored: &[u64], unconfirmed: &[u64]) -> Vec<u64> {
     if unconfirmed.contains(&CONFIRMS_MANIFESTS) {
         return stored.iter().copied().chain([CONFIRMS_MANIFESTS]).collect();

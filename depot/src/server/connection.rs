@@ -58,7 +58,8 @@ impl Server {
         }
     }
 
-    /// Asks the coordinator whether an upload is allowed, and checks its residency here.
+    /// Asks the coordinator whether an upload is allowed, and checks that the source's residency policy allows storage
+    /// in this depot.
     pub(super) async fn authorise(&self, peer: &PeerIdentity, opening: &Opening) -> Result<SourceInfo, Refusal> {
         let welcome = self.site.group.judge(peer, opening).await?;
         self.check_storage(opening.source, Some(&welcome)).map(|()| welcome)
@@ -142,7 +143,8 @@ impl Server {
         let mut refusal = Vec::new();
         ToAgent::Refused { code: code.number(), may_retry: is_transient(code), message: what }.encode(&mut refusal);
         drop(tokio::time::timeout(OPENING_TIMEOUT, outgoing.write_all(&refusal)).await);
-        // The connection counts against the peer's limit until the report is done, which bounds concurrent reports.
+        // Close the connection only after the incident is reported. Until then it counts against the peer's connection
+        // limit, which bounds the number of concurrent reports.
         self.site.report(IncidentKind::RefusedUpload, &peer, source, code).await;
         close_in_order(incoming, outgoing).await;
     }

@@ -9,25 +9,25 @@ use strongroom_retention::order::Role;
 
 use super::{Assignment, ExtendedSourceOrder, Refusal, Server, SourceInfo, beside};
 
-/// Maximum number of entries in one request. Each entry becomes one command.
+/// The maximum number of erasure entries in one request to the coordinator. Each entry becomes one coordinator command.
 const ENTRIES_PER_REQUEST: usize = 16;
 
 /// Compares the stored erasure lists with the cluster's, at startup and whenever one of the cluster's lists changes.
 #[derive(Default)]
 pub(super) struct ErasureRecovery {
-    /// The cluster's lists that were found to be complete.
+    /// For each source, the cluster's erasure list that was last found to contain every entry that this depot stores.
     complete: BTreeMap<SourceId, ErasureList>,
 }
 
 impl ErasureRecovery {
-    /// Returns `false` if it should run again soon.
+    /// Sends the coordinator the stored erasures that it lacks. Returns `false` if the call should be repeated soon.
     pub(super) async fn run(
         &mut self,
         server: &Server,
         orders: &[ExtendedSourceOrder],
         assignments: &[Assignment],
     ) -> bool {
-        // A source without an order has no erasures in the cluster.
+        // The cluster's erasure lists arrive in deletion orders, so a source without an order has an empty list.
         let (empty, mut sources, mut is_done) = (ErasureList::default(), BTreeMap::new(), true);
         for assignment in assignments {
             sources.insert(assignment.source, (&assignment.welcome, &empty));
@@ -43,7 +43,8 @@ impl ErasureRecovery {
             }
             self.complete.remove(&source);
             if !known.is_empty() {
-                // A recovered cluster reuses the version numbers of its orders.
+                // Execute the deletion order again even if its version is unchanged, because a recovered cluster reuses
+                // version numbers.
                 server.collections.repeat(source);
             }
             match restore(server, source, welcome.clone(), known).await {
@@ -63,7 +64,8 @@ impl ErasureRecovery {
     }
 }
 
-/// Sends the stored entries that `known` lacks, and returns their number.
+/// Sends the coordinator the stored erasure entries that are missing from its list, `known`. Returns the number of
+/// missing entries.
 async fn restore(
     server: &Server,
     source: SourceId,

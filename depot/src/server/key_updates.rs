@@ -15,17 +15,20 @@ pub use strongroom_repository::key_revision::KeyRevision;
 use super::{Refusal, Server, SourcePolicy, Stores, beside};
 use crate::Depot;
 
-/// Number of repositories rewritten concurrently. Each rewrite waits for the disk or the object store.
+/// The number of repositories whose keyrings are rewritten concurrently. Each rewrite waits for the disk or the object
+/// store.
 const WORKERS: usize = 8;
 
 impl Server {
-    /// Applies the revisions that came with the policies, and reports them. Returns `false` if it should be tried again soon.
+    /// Applies the keyring revisions that the coordinator sent with the residency policies, and reports them as
+    /// applied. Returns `false` if the call should be repeated soon.
     pub async fn update_keys(&self, policies: &[SourcePolicy]) -> bool {
         let mut revisions: BTreeMap<DomainId, (&str, KeyRevision)> = BTreeMap::new();
         for SourcePolicy { source, welcome, .. } in policies {
             let Some(update) = &welcome.keys else { continue };
             match revisions.get_mut(&welcome.domain) {
-                // A new revision was published between two pages.
+                // Two sources of one domain came with different keyrings, so a new revision was published between two
+                // pages of the policy listing. Try again later.
                 Some((document, _)) if *document != update.keyring => return false,
                 Some((_, revision)) => drop(revision.sources.insert(*source, update.endorsements.clone())),
                 None => {
@@ -59,7 +62,7 @@ pub(super) fn read_revision(source: SourceId, update: &KeyUpdate) -> Option<KeyR
     Some(KeyRevision { keyring, sources: [(source, update.endorsements.clone())].into() })
 }
 
-/// Rewrites the keyring of one repository, which is that of `source` or a shared one.
+/// Applies `revision` to the keyring of one repository: either `source`'s own repository or a shared repository.
 pub(crate) fn rewrite(revision: &KeyRevision, depot: &Depot, source: SourceId) -> Result<(), Refusal> {
     super::keyrings::change(depot, Some(source), |stored| {
         let apply = |stored: &Keyring| {

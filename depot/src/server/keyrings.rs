@@ -27,7 +27,7 @@ use crate::shared::SourceView;
 /// changes.
 static STRIPES: [Mutex<()>; 256] = [const { Mutex::new(()) }; 256];
 
-/// The effective keyring, and the state of its two files.
+/// A repository's effective keyring, and the state of the keyring file and its spare copy.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct StoredKeyring {
     pub(crate) keyring: Keyring,
@@ -39,17 +39,18 @@ pub(crate) struct StoredKeyring {
 pub(crate) enum KeyringState {
     /// Both files contain the same keyring.
     Intact,
-    /// The keyring was written by a room or by hand, and has no matching spare yet.
+    /// The keyring was written by a room or by hand, and has no matching spare copy yet.
     NoSpare,
     /// The keyring file is corrupt or missing, so the spare is used.
     KeyringCorrupt,
-    /// The spare is corrupt, so the keyring file can't be verified and may be corrupt too.
+    /// The keyring's spare copy is corrupt, so the keyring file can't be verified and may be corrupt too.
     SpareCorrupt,
 }
 
 impl StoredKeyring {
-    /// Reads the keyring. Returns `None` if none was stored, and an error if neither file is usable. For a shared
-    /// repository, returns only the part of the view's source.
+    /// Reads the keyring. Returns `None` if none was stored, and an error if neither the keyring file nor its spare
+    /// copy is usable. If `depot` is one source's view of a shared repository, returns only that source's part of the
+    /// keyring.
     pub(crate) fn read(depot: &Depot) -> Result<Option<Self>, DepotError> {
         let Some(view) = depot.view() else { return Self::read_files(depot) };
         let _lock = view.lock_keyring()?;
@@ -92,7 +93,7 @@ impl StoredKeyring {
     }
 }
 
-/// The keyring of a shared repository, if its file equals the spare's content.
+/// Returns a shared repository's keyring if the keyring file equals `spare`, the content of its spare copy.
 fn shared_if_equal(depot: &Depot, spare: &[u8]) -> Option<Keyring> {
     let view = depot.view()?;
     let json = depot.backend().read_keyring(depot.domain()).ok()?.filter(|json| json == spare)?;
@@ -145,15 +146,15 @@ pub(super) fn store_keyring_with_revision(
     change(depot, keyring.sources().next(), |before| {
         let merged = before.map_or_else(|| Ok(Some(keyring.clone())), |before| merge(depot, before, keyring))?;
         let Some(merged) = merged else { return Ok(None) };
-        // Repeated uploads must not grow a part beyond what other depots accept.
+        // Repeated uploads must not grow a source's part of the keyring beyond the size that other depots accept.
         keyring.sources().filter_map(|source| merged.part_of(source)).try_for_each(|part| require_size(&part))?;
         Ok(Some(revision.and_then(|revision| revision.applied_to(&merged)).unwrap_or(merged)))
     })
 }
 
-/// Merges a received keyring into the stored one, which may only grow, so a compromised agent can't remove the keys of
-/// earlier snapshots. Nor can it lock the real agent out by adding keys: a keyring with nothing new is accepted and
-/// changes nothing.
+/// Merges a received keyring into the stored keyring. The stored keyring may only grow, so a compromised agent can't
+/// remove the keys of earlier snapshots. Nor can that agent lock out the real agent by adding keys: the real agent's
+/// keyring then contains nothing new, and is accepted without changing anything.
 fn merge(depot: &Depot, kept: &StoredKeyring, keyring: &Keyring) -> Result<Option<Keyring>, Refusal> {
     let before = &kept.keyring;
     if depot.view().is_some() || before.revision() > 0 || keyring.revision() > 0 {
@@ -168,7 +169,8 @@ fn merge(depot: &Depot, kept: &StoredKeyring, keyring: &Keyring) -> Result<Optio
             Ok(Some(before.clone()))
         }
         (_, true) => Ok(Some(keyring.clone())),
-        // A keyring without a valid spare gets one only when an agent or peer supplies an identical keyring.
+        // Write nothing. A missing or invalid spare copy is written only when an agent or peer supplies a keyring
+        // identical to the stored keyring.
         (true, false) => Ok(None),
         (false, false) => {
             Err(Refusal::new(Code::GroupRefused, "the keyring lacks keys that this depot has for the source"))
@@ -176,8 +178,8 @@ fn merge(depot: &Depot, kept: &StoredKeyring, keyring: &Keyring) -> Result<Optio
     }
 }
 
-/// Replaces a repository's whole keyring with the result of `next`, and repairs its two files. `source` is the source
-/// that owns the repository.
+/// Replaces a repository's whole keyring with the result of `next`, and repairs the keyring file and its spare copy.
+/// `source` is the source that owns the repository.
 pub(super) fn change(
     depot: &Depot,
     source: Option<SourceId>,

@@ -19,11 +19,11 @@ use super::erasures::ErasureRecovery;
 use super::{Assignment, ExtendedSourceOrder, Group, Refusal, Server, SourcePolicy};
 use crate::depot::Depot;
 
-/// The minimum interval between routine passes. It grows so that the coordinator's queries take at most 1/`TIME_SHARE`
-/// of the time.
+/// The minimum interval between routine maintenance passes. The actual interval is lengthened so that queries to the
+/// coordinator take at most 1/`TIME_SHARE` of the time.
 const PASS_INTERVAL: Duration = Duration::from_secs(30);
 const TIME_SHARE: u32 = 100;
-/// Delay before the next pass if a task could not be completed.
+/// Delay before the next maintenance pass if a task could not be completed.
 const RETRY: Duration = Duration::from_secs(10);
 
 /// Access to peer depots.
@@ -55,15 +55,16 @@ impl Maintenance {
             let next_collection = self.collect_all(orders.clone()).await;
             let begun = clock.monotonic();
             let assignments = self.group.charges().await;
-            // The policies are read second, so that they are at least as new as the assignments.
+            // Fetch the residency policies after the assignments, so that the policies are at least as new.
             let policies = self.group.policies().await;
             let took = clock.monotonic().since(begun);
-            // Erasures are restored to a recovered cluster before the snapshots to which they apply.
+            // If a recovered cluster has lost erasures, re-register them before re-registering the snapshots to which
+            // they apply.
             let has_erasures = match &orders {
                 Ok(orders) => erasures.run(&self.server, orders, assignments.as_deref().unwrap_or_default()).await,
                 Err(_) => false,
             };
-            // Nothing is copied without the current orders and policies.
+            // Replicate nothing unless both the current deletion orders and the residency policies could be fetched.
             let assignments = policies.as_ref().map_err(Refusal::clone).and(has_orders).and(assignments);
             let has_keys = self.server.update_keys(policies.as_deref().unwrap_or_default()).await;
             let is_compliant = self.apply_policies(policies).await && has_keys && has_erasures;
@@ -77,7 +78,7 @@ impl Maintenance {
         }
     }
 
-    /// Executes the coordinator's orders. Returns the maximum delay until the next execution.
+    /// Executes the coordinator's deletion orders. Returns the maximum delay until the next execution.
     async fn collect_all(&self, orders: Result<Vec<ExtendedSourceOrder>, Refusal>) -> Duration {
         let mut next = Duration::MAX;
         for order in orders.inspect_err(|refusal| tracing::info!(%refusal, "failed to get orders")).unwrap_or_default()
@@ -101,7 +102,8 @@ impl Maintenance {
         is_done
     }
 
-    /// Copies the segments that follow the snapshots in `bases`. Returns the peers that may have more segments.
+    /// Copies from peer depots the journal segments that follow the snapshots in `bases`. Returns the peers that could
+    /// not be read completely, and so may have more segments.
     async fn replicate_segments(&self, assignment: &Assignment, bases: Sequences) -> BTreeSet<DepotId> {
         if bases.is_empty() || assignment.holders.is_empty() {
             return BTreeSet::new();
@@ -136,7 +138,8 @@ impl Maintenance {
             match self.server.remind(&assignment).await {
                 Ok(reminded) => {
                     assignment.newest = reminded.newest;
-                    // The coordinator will soon request receipts for the registered snapshots.
+                    // If lost snapshots were re-registered, run another pass soon, because the coordinator will request
+                    // receipts for them.
                     is_full &= !reminded.has_regained;
                 }
                 Err(refusal) => {
@@ -148,8 +151,8 @@ impl Maintenance {
                 continue;
             }
             let unread = self.replicate_segments(&assignment, unabsorbed.remove(&source).unwrap_or_default()).await;
-            // Skip the peers whose segments could not be read. Once its snapshots are copied, such a peer could be
-            // removed, and its segments would be lost.
+            // Don't copy snapshots from a peer whose journal segments could not be read. Once its snapshots were
+            // copied, the peer could be removed, and its segments would be lost.
             assignment.holders.retain(|it| !unread.contains(&it.depot));
             let others = self.neighbours.holders(&assignment);
             if challenged_source == Some(source)

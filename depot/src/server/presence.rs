@@ -12,8 +12,8 @@ use strongroom_core::upload::{DATA_BYTES_MAX, Found};
 use super::Refusal;
 use crate::backend::{Backend, BackendError, PackSource};
 
-/// The resumable length of a partial pack is a multiple of this size, because its last bytes may not have reached the
-/// disk.
+/// A partially received pack is resumed from its length rounded down to a multiple of this size, because its last bytes
+/// may not have reached the disk.
 const PART_BYTES: u64 = 4 * DATA_BYTES_MAX as u64;
 /// A lookup of at least this many packs is split across threads, and skips the disk for packs known to be absent.
 pub(super) const BULK_LOOKUP_MIN: usize = 256;
@@ -24,7 +24,7 @@ const THREADS_MAX: usize = 8;
 pub(super) struct Presence<'a> {
     pub(super) backend: &'a dyn Backend,
     pub(super) source: SourceId,
-    /// Whether partial packs may exist.
+    /// Whether the depot may hold partially received packs of the source.
     pub(super) has_parts: bool,
 }
 
@@ -42,7 +42,7 @@ impl Presence<'_> {
             let others: Vec<_> = shares.map(begin).collect();
             let mut found = self.of_share(own);
             for (share, other) in others {
-                // If a thread failed to start or panicked, this thread does its share.
+                // If a thread failed to start or panicked, look up its packs on the current thread.
                 found.extend(other.ok().and_then(|other| other.join().ok()).unwrap_or_else(|| self.of_share(share)));
             }
             found
@@ -75,7 +75,8 @@ impl Presence<'_> {
     }
 }
 
-/// Returns a stored pack's source and trailing root. A pack under its final name is always complete.
+/// Reads the source id from a stored pack's header, and the Merkle root from its last bytes. A pack under its final
+/// name is always complete.
 pub(super) fn identify(stored: &dyn PackSource) -> Result<Option<(SourceId, MerkleRoot)>, BackendError> {
     let bytes = stored.bytes()?;
     let Some(end) = bytes.checked_sub(ROOT_LEN as u64) else { return Ok(None) };

@@ -39,7 +39,7 @@ const READ_AHEAD_BYTES_MAX: u32 = 256 << 10;
 
 /// An open file.
 enum File {
-    /// An offset, and the requested bytes from that offset.
+    /// The requested range of the file, already in memory: its offset and its bytes.
     Buffered(u64, Vec<u8>),
     Pack(Box<dyn PackSource>),
 }
@@ -111,7 +111,8 @@ impl Server {
             close_in_order(incoming, outgoing).await;
             return;
         };
-        // Peer depots need no read guard: they copy only retained data, and can choose another depot.
+        // A read by a peer depot need not block garbage collection: the peer copies only retained data, and can get it
+        // from another depot.
         let _reading = (peer.id.role != Role::Depot).then(|| self.begin_read(source));
         let answered = tokio::select! {
             biased;
@@ -122,7 +123,8 @@ impl Server {
         };
         match answered {
             Ok(()) => close_in_order(incoming, outgoing).await,
-            // Depots close the connection as soon as they have what they need.
+            // An interrupted read is normal for a peer depot, which closes the connection as soon as it has what it
+            // needs.
             Err(error) if peer.id.role == Role::Depot => {
                 tracing::debug!(reader = %peer.id, %source, %error, "a read ended");
             }
@@ -285,7 +287,8 @@ async fn send(
         let size = usize::try_from(end - at).map_or(READ_BYTES, |left| left.min(READ_BYTES));
         let is_buffered = matches!(file, File::Buffered(..));
         let read_piece = move || read(&file, at, size).map(|piece| (file, piece));
-        // Waiting for another thread would put each of many small responses into a packet of its own.
+        // Read buffered data on this thread. Waiting for another thread between small responses would cause each
+        // response to be sent in a separate packet.
         let result = if is_buffered { Ok(read_piece()) } else { beside(read_piece).await };
         let piece = match result {
             Ok(Ok((read, piece))) => {

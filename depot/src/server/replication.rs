@@ -74,7 +74,7 @@ impl Server {
     }
 
     /// Replicates a source's missing snapshots from `others`. Fails with `Busy` if another writer is active or preempts
-    /// it.
+    /// the replication.
     pub async fn fill(&self, assignment: Assignment, others: Vec<(DepotId, Depot)>) -> Result<Replicated, Refusal> {
         let keeps_manifests = self.collections.keeps_manifests(assignment.source);
         self.copy(assignment, others, move |replicator| replicator.replicate(keeps_manifests)).await
@@ -113,9 +113,9 @@ struct Replicator {
     assignment: Assignment,
     others: Vec<(DepotId, Depot)>,
     cancelled: oneshot::Receiver<()>,
-    /// The sequence number of the manifest that this run stored last.
+    /// The sequence number of the manifest that this replication pass stored last.
     last_copied: Option<u64>,
-    /// The snapshots of which only the manifests are kept.
+    /// The collected snapshots. Their packs are not replicated; only their manifests are kept.
     collected: Sequences,
 }
 
@@ -137,8 +137,8 @@ impl Replicator {
         let pruned = if keeps_manifests { Sequences::default() } else { tombstones.prunable() };
         let mut lacking: Vec<u64> = lacking.without(&pruned).numbers().collect();
         self.collected = tombstones.collected;
-        // Without peers, skip collected snapshots. A source's only depot would otherwise request their lost manifests
-        // for ever.
+        // If there are no peer depots, don't count collected snapshots as missing. A source's only depot would
+        // otherwise try for ever to replicate the lost manifests of those snapshots.
         lacking.retain(|sequence| !self.others.is_empty() || !self.collected.contains(*sequence));
         let mut arrivals = Arrivals::new(depot.clone(), source, &self.site);
         if self.assignment.is_uncounted {
@@ -212,7 +212,7 @@ impl Replicator {
         Ok(left)
     }
 
-    /// Leaves out the packs that were collected after the scrub had listed them.
+    /// Returns `packs` without those whose snapshots were collected after the scrub listed the packs.
     fn still_needed(&self, depot: &Depot, mut packs: Vec<PackRef>) -> Result<Vec<PackRef>, Refusal> {
         let (source, signers) = (self.assignment.source, self.assignment.welcome.signers());
         let collected = depot.tombstones(source)?.collected;
@@ -220,7 +220,8 @@ impl Replicator {
             let stored: Vec<_> = packs.iter().map(|it| StoredPack { pack: it.pack, bytes: it.bytes }).collect();
             let garbage =
                 Collector { depot, source, signers: &signers }.survey(&stored, &collected, self.assignment.newest)?;
-            // No manifest lists the packs of a pruned manifest, so they appear as orphans.
+            // Drop orphans too. Once a collected snapshot's manifest has been deleted, no manifest lists its packs, so
+            // they appear as orphans.
             packs.retain(|pack| garbage.collected.iter().chain(&garbage.orphans).all(|it| it.pack != pack.pack));
         }
         Ok(packs)
@@ -255,8 +256,9 @@ impl Replicator {
         may_stay.then_some(()).ok_or_else(|| Refusal::new(Code::Busy, "an agent is uploading packs of the source"))
     }
 
-    /// Copies a snapshot with its packs, and returns the bytes copied. Returns `None` if no peer has the complete
-    /// snapshot or an earlier one that it needs. A later snapshot may still be independent of it.
+    /// Copies a snapshot with its packs, and returns the bytes copied. Returns `None` if no peer can supply the
+    /// complete snapshot, or an earlier snapshot on which it depends. Later snapshots that don't depend on this
+    /// snapshot can still be copied.
     fn copy_snapshot(&mut self, depot: &Depot, arrivals: &mut Arrivals, sequence: u64) -> Result<Option<u64>, Refusal> {
         let source = self.assignment.source;
         let Some((manifest, bytes)) = self.find_manifest(sequence)? else { return Ok(None) };
@@ -271,7 +273,7 @@ impl Replicator {
         }
         let mut copied = 0;
         for pack in &head.packs_added {
-            // A stored pack was verified before it got its final name.
+            // Treat a pack that is already stored as intact, because it was verified before it got its final name.
             copied += match self.copy_pack(depot, arrivals, pack, |_, _| true) {
                 Err(refusal) if !refusal.may_pass() => return Ok(None),
                 copied => copied?,
@@ -279,7 +281,8 @@ impl Replicator {
         }
         self.sign(depot, head.packs_added.iter().map(|pack| (pack.pack, pack.root)).collect())?;
         if sequence < self.assignment.newest && self.last_copied == sequence.checked_sub(1) {
-            // The locks of older packs were just extended for the previous manifest, and will be again for the newest.
+            // Extend the Object Locks of only the packs that this snapshot adds. The locks of older packs were just
+            // extended for the previous manifest, and will be extended again for the newest manifest.
             depot.backend().extend_retention(&head.packs_added.iter().map(|pack| pack.pack).collect::<Vec<_>>())?;
         } else {
             extend_for_snapshot(depot, head)?;
@@ -331,8 +334,8 @@ impl Replicator {
         Ok(None)
     }
 
-    /// Stores the peer keyring that contains all the other peers' keys. Stores nothing if two keyrings contradict each
-    /// other.
+    /// Reads the keyring of each peer depot, and stores the keyring that contains the keys of all the others. Stores
+    /// nothing if two keyrings contradict each other.
     fn copy_keyring(&mut self, depot: &Depot) -> Result<(), Refusal> {
         let mut known: Option<Keyring> = None;
         for (id, other) in &self.others {
@@ -350,7 +353,8 @@ impl Replicator {
                 _ => Some(keyring),
             };
         }
-        // The local keyring is not enough: it may lack the epoch of the snapshots to be copied.
+        // Fail if no peer supplied a keyring. The local keyring is not enough, because it may lack the key epoch of the
+        // snapshots to be copied.
         let unavailable = || Refusal::new(Code::Busy, "no other depot can supply the source's keyring");
         store_keyring(depot, &known.ok_or_else(unavailable)?)
     }
@@ -407,7 +411,7 @@ impl Replicator {
         let intake = TransferId(0);
         arrivals.begin(intake, Object::Pack(pack.pack), pack.bytes, 0)?;
         let (mut at, began) = (0, self.site.clock.monotonic());
-        // At a low rate, shorter reads let an agent's upload preempt replication sooner.
+        // Under a low rate limit, shorter reads let an agent's upload preempt replication sooner.
         let rate = NonZeroU64::new(self.assignment.bytes_per_s_max);
         let step = rate.map_or(u64::MAX, |rate| rate.get().max(DATA_BYTES_MAX as u64));
         while at < pack.bytes {

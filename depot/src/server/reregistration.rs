@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Nothing changes in the depot. The cluster can refuse a snapshot, because the source's agent has continued the chain
-//! meanwhile. A receipt that the cluster requests is signed at most once an hour, because some of the packs may be gone
-//! here.
+//! meanwhile. A receipt that the cluster requests is signed at most once an hour, because the requests never stop if
+//! this depot has lost some of the packs.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -29,8 +29,8 @@ use super::presence::identify;
 use super::{Assignment, Refusal, Server, ServerContext};
 use crate::depot::Depot;
 
-/// Minimum interval between receipts for a snapshot's packs, while the coordinator still lacks a receipt for some of
-/// them.
+/// The minimum interval before this depot signs another receipt for the same snapshot. The coordinator keeps requesting
+/// a receipt for as long as any of the snapshot's packs lacks one.
 const RECEIPT_INTERVAL: Duration = Duration::from_hours(1);
 
 /// When a receipt was last signed for each snapshot's packs.
@@ -48,17 +48,18 @@ impl ReceiptThrottle {
     }
 }
 
-/// The result of comparing a source's stored chain with the cluster's.
+/// The result of comparing this depot's snapshots of a source with the coordinator's catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reregistered {
     /// The sequence number of the newest snapshot that the cluster knows.
     pub newest: u64,
-    /// Whether any lost snapshots were registered again.
+    /// Whether this depot re-registered any snapshots that the cluster had lost.
     pub has_regained: bool,
 }
 
 impl Server {
-    /// Registers stored snapshots that the cluster lacks, and signs the receipts that it is missing from this depot.
+    /// Re-registers the stored snapshots that the coordinator's catalog lacks, and signs the receipts that the
+    /// coordinator is missing from this depot.
     pub async fn remind(&self, assignment: &Assignment) -> Result<Reregistered, Refusal> {
         let (site, receipt_throttle) = (Arc::clone(&self.site), Arc::clone(&self.receipt_throttle));
         let (assignment, runtime) = (assignment.clone(), Handle::current());
@@ -93,8 +94,8 @@ impl Reregistration {
         for sequence in here.iter().skip(behind) {
             let gap = Sequences::range(reminded.newest.saturating_add(1), sequence.saturating_sub(1));
             if !gap.is_empty() {
-                // The cluster accepts only one kind of gap: pruned snapshots, up to the full snapshot that follows
-                // them.
+                // The cluster accepts a gap in the sequence numbers only if the skipped snapshots were pruned (deleted
+                // with their manifests), and a full snapshot follows the gap.
                 let tombstones = depot.tombstones(source)?;
                 if !gap.without(&tombstones.prunable()).is_empty() {
                     break;
@@ -111,8 +112,9 @@ impl Reregistration {
             reminded.newest = *sequence;
         }
         if reminded.has_regained && !self.assignment.is_uncounted {
-            // Confirm without being asked: the cluster requests confirmations only from assigned depots, and it assigns
-            // the depots that have confirmed the most snapshots.
+            // Confirm the stored manifests without waiting for a request, which might never come. The cluster requests
+            // confirmations only from a source's assigned depots, and it assigns the depots that have confirmed the
+            // most snapshots.
             let known: Vec<u64> = here.into_iter().filter(|sequence| *sequence <= reminded.newest).collect();
             let sequences = requested(&known, &[CONFIRMS_MANIFESTS]);
             threads::wait_for(
@@ -135,8 +137,9 @@ impl Reregistration {
             Err(refusal) if refusal.may_pass() => return Err(refusal),
             Ok(false) | Err(_) => {}
         }
-        // The receipt comes first: once the head is registered, the agent can commit, and unassigned depots are no
-        // longer queried. A depot that was marked as lost signs during replication, after it has verified its packs.
+        // Register the receipt before the manifest head. Once the head is registered, the agent can commit again, and
+        // the coordinator then stops querying depots that are not assigned the source. A depot that was marked as lost
+        // skips this step: it signs during replication, after it has verified its packs.
         if !self.assignment.is_uncounted {
             match self.sign(depot, sequence) {
                 Ok(()) => {}

@@ -1,7 +1,8 @@
 //! The depot's own check of residency, its inventories, and the removal of copies that a policy forbids.
 //!
-//! Inventories and removals hold the source's writer slot, so no upload runs meanwhile. A forbidden copy is deleted
-//! only after the cluster has committed its release, which requires complete compliant copies of every snapshot.
+//! Inventories and removals run as the source's only writer, so no upload runs meanwhile. A forbidden copy is deleted
+//! only after the cluster has committed the decision to stop counting it. That decision requires complete compliant
+//! copies of every snapshot.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -24,7 +25,7 @@ use super::collection::{locked, not_deleted, release_all};
 use super::{Refusal, Server, SourceInfo};
 use crate::gc::{Collector, Swept};
 
-/// Delay before a failed removal is retried.
+/// The delay before retrying the failed removal of a copy that the residency policy forbids.
 const REMOVAL_INTERVAL: Duration = Duration::from_hours(1);
 
 /// A source's residency policy, and the coordinator's directive for this depot.
@@ -32,18 +33,20 @@ const REMOVAL_INTERVAL: Duration = Duration::from_hours(1);
 pub struct SourcePolicy {
     /// The source.
     pub source: SourceId,
-    /// The source's keys, domain and policy.
+    /// The source's keys, domain and residency policy.
     pub welcome: SourceInfo,
     /// The actions that the coordinator requests.
     pub directive: Directive,
 }
 
-/// When each source's files were last examined, and under which directive.
+/// When each source's files were last examined for an inventory, and the coordinator's residency directive at that
+/// time.
 #[derive(Default)]
 pub(super) struct Examined(Mutex<BTreeMap<SourceId, Examination>>);
 
 impl Examined {
-    /// Makes the next pass examine the source again, if the coordinator does not list its copy.
+    /// Forgets when the source was last examined. The next residency pass then takes a new inventory if the coordinator
+    /// has no record of this depot's copy.
     pub(super) fn forget(&self, source: SourceId) {
         locked(&self.0).remove(&source);
     }
@@ -53,7 +56,7 @@ impl Examined {
 struct Examination {
     at: MonotonicTime,
     was_allowed: bool,
-    /// When to retry the removal of a released copy that still exists.
+    /// When to retry removing a copy that the coordinator no longer counts, but whose files still exist.
     retry_at: Option<MonotonicTime>,
     locked_until: Option<WallTime>,
 }
@@ -73,15 +76,15 @@ fn require(ruling: Ruling<'_>, what: impl FnOnce() -> String) -> Result<(), Refu
 }
 
 impl Server {
-    /// Refuses data that this depot is not allowed to store. Without a reply from the coordinator, the last known
-    /// policy applies.
+    /// Refuses data that the source's residency policy forbids this depot to store. Without a reply from the
+    /// coordinator, the last known policy applies.
     pub(super) fn check_storage(&self, source: SourceId, welcome: Option<&SourceInfo>) -> Result<(), Refusal> {
         let local = self.policies.update(source, welcome.and_then(|it| it.policy.as_ref()))?;
         require(local.own_storage(self.site.id), || "a copy in this depot".to_owned())
     }
 
-    /// Refuses a read by a depot that is not allowed to store the source, or by an operator in whose declared countries
-    /// decrypting it is not allowed.
+    /// Refuses a read that violates the source's residency policy. A depot may read only if it is allowed to store the
+    /// source. An operator may read only if decryption is allowed in the `countries` that the operator declared.
     pub(super) fn check_reader(
         &self,
         source: SourceId,
@@ -94,7 +97,8 @@ impl Server {
             let depot = DepotId(reader.id.subject.0);
             return require(local?.residency.depot(depot, None), || format!("a copy in depot {depot}"));
         }
-        // A corrupt policy file must not prevent a restore.
+        // If the local policy file is corrupt, use the policy in the coordinator's reply, so that the corruption does
+        // not prevent a restore.
         let offered = || welcome.policy.as_ref().and_then(|it| it.copy.residency().ok()).unwrap_or_default();
         let residency: Residency = local.map_or_else(|_| offered(), |local| local.residency);
         require(residency.reader(countries), || match strongroom_residency::rules::listed(countries) {
@@ -103,8 +107,8 @@ impl Server {
         })
     }
 
-    /// Applies a source's policy, removes a forbidden copy, and sends an inventory if one is due. Returns `false` if it
-    /// should be retried soon.
+    /// Applies a source's residency policy: removes this depot's copy if the policy forbids it, and sends an inventory
+    /// if one is due. Returns `false` if the call should be repeated soon.
     pub async fn follow_policy(&self, policy: SourcePolicy) -> bool {
         let SourcePolicy { source, directive, .. } = policy;
         let local = match self.policies.update(source, policy.welcome.policy.as_ref()) {
@@ -119,7 +123,8 @@ impl Server {
         let last = last.filter(|it| it.was_allowed == directive.is_allowed);
         let retry_at = last.and_then(|it| it.retry_at).filter(|at| *at > now);
         let removes = directive.may_remove && retry_at.is_none() && !local.own_storage(self.site.id).is_allowed();
-        // Also examine unlisted sources periodically: the coordinator does not know of packs without a receipt.
+        // Examine a source periodically even if the coordinator has no record of a copy here, because the coordinator
+        // does not know of packs without a receipt.
         let is_unknown =
             !directive.is_listed && last.is_none_or(|it| now.since(it.at).as_millis() >= INTERVAL_MS.into());
         if !(removes || directive.is_due || is_unknown) {
@@ -144,11 +149,12 @@ impl Server {
         };
         locked(&self.examined.0)
             .insert(source, Examination { at: now, was_allowed: directive.is_allowed, retry_at, locked_until });
-        // A forbidden copy that was just reported is removed with the next directive.
+        // If the inventory has just revealed a forbidden copy to the coordinator, retry soon: the coordinator's next
+        // directive leads to the copy's removal.
         directive.is_allowed || directive.is_listed || !examined.is_ok_and(|inventory| !inventory.is_empty())
     }
 
-    /// Reports the result of this depot's own check, if the coordinator does not have it.
+    /// Reports the result of this depot's own residency check, unless the coordinator already has the same result.
     async fn report_check(&self, policy: &SourcePolicy, local: &LocalPolicy) {
         let (source, ruling) = (policy.source, local.own_storage(self.site.id));
         let report = local.report((policy.directive.is_allowed && !ruling.is_allowed()).then_some(self.site.id));
@@ -176,8 +182,8 @@ impl Server {
         }
     }
 
-    /// Removes the copy if `removes`, and then sends an inventory. `known_lock` is the lock expiry that an earlier
-    /// removal found.
+    /// Removes this depot's copy of the source if `removes` is set, and then sends an inventory. `known_lock` is the
+    /// expiry of an Object Lock that blocked an earlier removal.
     async fn examine(
         &self,
         policy: SourcePolicy,

@@ -15,7 +15,8 @@ pub(super) fn extend_for_snapshot(depot: &Depot, head: &ManifestHead) -> Result<
     Ok(())
 }
 
-/// Follows the stored manifests backwards from `head` to the last one that lists all of its packs.
+/// Returns all the packs that the snapshot `head` needs. Follows the stored manifests backwards to the nearest manifest
+/// with a complete pack list.
 fn needed_packs(depot: &Depot, head: &ManifestHead) -> Result<Vec<PackId>, DepotError> {
     let (mut needed, mut dropped_later) = (BTreeSet::new(), BTreeSet::new());
     let mut visit = |head: &ManifestHead| {

@@ -1,7 +1,8 @@
 //! Receives journal segments from a source's agent.
 //!
-//! The coordinator authorises each connection as it does an upload of packs, but by the source's assignment alone. A
-//! snapshot's upload therefore does not fence the journal, and a move or failover does. Nothing is written to the Raft log.
+//! The coordinator authorises each connection as it does an upload of packs, but checks only that the source is
+//! assigned to the agent. A new snapshot upload therefore does not cut off the journal's connection, whereas a move or
+//! failover of the source does. Nothing is written to the Raft log.
 
 pub(super) mod handover;
 mod replication;
@@ -34,16 +35,16 @@ use crate::Depot;
 const JOURNAL_UPLOAD: UploadId = UploadId([0; 16]);
 /// The timeout for an agent's next frame.
 const FRAME_TIMEOUT: Duration = Duration::from_mins(1);
-/// Maximum number of connections per source. Each holds a segment in memory, and a broken one lingers until it times
-/// out.
+/// The maximum number of journal upload connections per source. Each connection holds a segment in memory, and a broken
+/// connection lingers until it times out.
 const CONNECTIONS_MAX: usize = 4;
-/// How long the usage of a source with a quota is cached.
+/// How long the count of a source's stored bytes is cached for quota checks.
 const USAGE_MAX_AGE: Duration = Duration::from_mins(10);
 
 /// The bytes that a source uses in this depot.
 #[derive(Clone, Copy)]
 struct Usage {
-    /// When the usage was counted; `None` after a deletion.
+    /// When the bytes were counted; `None` if a deletion has made the count stale.
     counted: Option<MonotonicTime>,
     segments: u64,
     packs: u64,
@@ -52,13 +53,14 @@ struct Usage {
 #[derive(Default)]
 struct JournalState {
     usage: Option<Usage>,
-    /// The base's sequence number and the time of the latest mark that this process has stored.
+    /// The newest journal position that this process has stored: the sequence number of the base snapshot, and the time
+    /// up to which the journal reaches.
     tip: Option<(u64, WallTime)>,
-    /// The revision of the keyring that a connection has applied.
+    /// The keyring revision that a journal connection last applied to the source's stored keyring.
     key_revision: u64,
 }
 
-/// The state of each source's journal. Each open connection holds a reference to it.
+/// The state of each source's journal. Each open connection holds a reference to its source's state.
 #[derive(Default)]
 pub(super) struct JournalWriters(Mutex<BTreeMap<SourceId, Arc<Mutex<JournalState>>>>);
 
@@ -72,7 +74,7 @@ impl JournalWriters {
         locked(&self.0).get(&source).map_or(0, |state| Arc::strong_count(state) - 1)
     }
 
-    /// Marks the cached usage as stale after a deletion.
+    /// Marks the cached count of the source's stored bytes as stale after a deletion.
     pub(super) fn invalidate(&self, source: SourceId) {
         if let Some(usage) = &mut locked(&self.state(source)).usage {
             usage.counted = None;
@@ -171,7 +173,8 @@ async fn receive_file(incoming: &mut Incoming, len: usize) -> Result<Vec<u8>, Re
     Ok(bytes)
 }
 
-/// Handles the requests of one authorised connection, and returns the frames of each reply. It blocks on the storage.
+/// Handles the requests of one authorised journal connection, and returns the frames of each reply. Its methods perform
+/// blocking storage I/O.
 struct SegmentStore {
     site: Arc<ServerContext>,
     counters: Arc<Counters>,
@@ -182,8 +185,9 @@ struct SegmentStore {
 }
 
 impl SegmentStore {
-    /// Applies the newest key revision, because segments may use a new epoch before the depot's background pass has
-    /// applied it. A failure is left for that pass to report.
+    /// Applies the newest keyring revision now, because segments may be encrypted under a new key epoch before the
+    /// depot's background maintenance has applied that revision. A failure is ignored here, and left for the
+    /// maintenance to report.
     fn update_keyring(&self) {
         let Some(revision) = self.welcome.keys.as_ref().and_then(|it| read_revision(self.source, it)) else { return };
         let (number, applied) = (revision.keyring.revision(), locked(&self.state).key_revision);
@@ -242,8 +246,8 @@ impl SegmentStore {
         Ok(())
     }
 
-    /// Reserves space under the same limits as packs. The coordinator's quota usage excludes segments, so they are
-    /// added here.
+    /// Reserves space for a journal segment, under the same limits as for packs. The coordinator does not count
+    /// segments towards the quota, so their size is counted here.
     fn reserve(&self, bytes: u64) -> Result<(), Refusal> {
         let mut budget = Budget::of(&self.site);
         if self.welcome.quota_left.is_some() || self.site.limits.source_bytes_max.is_some() {
@@ -257,8 +261,8 @@ impl SegmentStore {
     fn usage(&self) -> Result<Usage, Refusal> {
         let (now, cached) = (self.site.clock.monotonic(), locked(&self.state).usage);
         let is_fresh = |it: &Usage| it.counted.is_some_and(|at| now.since(at) < USAGE_MAX_AGE);
-        // Reuse an outdated count while it is below the quota: it is never too low, and a new listing would delay the
-        // segment.
+        // Reuse an outdated byte count while it is below the quota. The cached count is never too low, and listing the
+        // files again would delay storing the segment.
         let suffices =
             |it: &Usage| self.site.limits.source_bytes_max.is_none() && Some(it.segments) < self.welcome.quota_left;
         if let Some(usage) = cached.filter(|it| is_fresh(it) || suffices(it)) {

@@ -74,7 +74,7 @@ impl MockCluster {
         self.incidents.send_replace(Vec::new()).iter().map(|it| (it.kind, it.suspect)).collect()
     }
 
-    /// Waits until the agent is reported, and returns the kind of incident.
+    /// Waits until the depot reports an incident against the agent, and returns the kind of incident.
     async fn agent_reported(&self, what: &str) -> IncidentKind {
         let mut incidents = self.incidents.subscribe();
         assert!(tokio::time::timeout(TIMEOUT, incidents.wait_for(|all| !all.is_empty())).await.is_ok(), "{what}");
@@ -455,7 +455,7 @@ async fn an_upload_resumes_from_disk_after_the_depot_and_agent_crash() {
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
     world.assert_intact();
     let again = first + world.read() - world.bytes();
-    // Resent bytes: those queued for the disk, those in the pipe, and those that may not have been synced.
+    // Only these bytes may be sent twice: those that were queued for the disk, in the pipe, or possibly not synced.
     assert!(again < 6_000_000, "{again} bytes were sent twice");
     let left = world.disk.list(&format!("incoming/{SOURCE}")).unwrap();
     assert!(left.is_empty(), "{left:?}");
@@ -697,7 +697,8 @@ async fn a_snapshot_that_the_cluster_lost_is_registered_again_with_a_receipt() {
     let confirmations = std::mem::take(&mut *world.cluster.confirmations.lock().unwrap());
     assert!(confirmations.iter().any(|it| it.packs.len() == 2 && it.packs.contains(&declaration)));
     world.cluster.receipts.lock().unwrap().clear();
-    // A repeated request yields only one receipt: if a pack were missing here, the requests would never stop.
+    // Repeated requests for a receipt yield only one receipt. The depot throttles receipts because the coordinator
+    // would never stop asking if one of the packs were missing here.
     for _ in 0..2 {
         server.remind(&Assignment { unsigned: vec![1], ..world.charge() }).await.unwrap();
         assert_eq!(signed(&world.cluster), world.packs.len());
@@ -735,7 +736,7 @@ async fn a_corrupt_pack_is_replaced_by_another_depots_copy() {
     durable_replace(&(Arc::new(disk.clone()) as _), &path, &bytes).unwrap();
     assert!(scrub_pack(corrupt.backend().as_ref(), pack, None).unwrap().is_some());
 
-    // No peer has an intact copy, so the pack stays: most of it can still be read.
+    // No peer has an intact copy, so the damaged pack is kept: most of it can still be read.
     let sealed = &world.packs[1];
     let damaged = Damage { packs: vec![PackRef { pack, bytes: sealed.bytes, root: sealed.root }], ..Damage::default() };
     assert_eq!(other.mend(assignment.clone(), Vec::new(), damaged.clone()).await.unwrap(), damaged);
@@ -759,7 +760,7 @@ async fn a_source_cannot_exceed_its_size_limit() {
     // The refusal may arrive before the background syncs have stored the packs.
     wait::until_async("two stored packs", async || packs() >= 2).await;
     assert_eq!(packs(), 2);
-    // Packs that are already stored do not count twice.
+    // Packs that are already stored do not count twice towards the source's size limit.
     drop(server);
     world.limits.source_bytes_max = Some(world.bytes());
     let shipping = world.shipping(2, true);

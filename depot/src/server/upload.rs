@@ -91,7 +91,8 @@ impl Upload {
             );
             false
         });
-        // A snapshot that follows a pruned base is collected too, or starts a new chain.
+        // The upload may continue without its base if retention has pruned the base. The next snapshot then doesn't
+        // need the base: it is either collected too, or starts a new chain.
         let can_continue = has_base || is_prunable(&depot, opening.source, opening.base).unwrap_or_default();
         let arrivals = Arrivals::new(depot.clone(), opening.source, &site).within(quota_left);
         let (lanes, syncs) = (BTreeMap::new(), Vec::new());
@@ -121,7 +122,7 @@ impl Upload {
     ) -> Option<Code> {
         self.executor.declare_confirmations().await;
         self.process_messages(&mut events, &mut cancelled).await;
-        // Syncs that finish from here on discard their results.
+        // Close the event channel, so that background syncs that finish from now on discard their results.
         drop(events);
         for sync in self.executor.syncs {
             drop(sync.await);
@@ -168,7 +169,8 @@ impl Upload {
             let mut looked_for = Vec::new();
             for effect in self.receiver.take(event) {
                 match effect {
-                    // No other effect depends on the order of lookups, and a batch is faster.
+                    // Defer the pack lookups and run them as one batch, which is faster. No other effect depends on
+                    // when they run.
                     Effect::Look(pack, root) => looked_for.push((pack, root)),
                     effect => waiting.extend(self.executor.execute(effect).await),
                 }
@@ -179,8 +181,8 @@ impl Upload {
 }
 
 impl Executor {
-    /// Before this depot signs its first receipt for a source, tells the coordinator to count a copy here only once its
-    /// manifest is confirmed, and not on the receipts for its packs alone.
+    /// Tells the coordinator to count this depot's copy of a snapshot only once the manifest is confirmed, rather than
+    /// as soon as the packs have receipts. Called before this depot signs its first receipt for a source.
     async fn declare_confirmations(&mut self) {
         let Opening { source, epoch, base, .. } = self.opening;
         if base == 0 || !self.has_base {
@@ -322,7 +324,8 @@ impl ObjectWriter {
         store_keyring_with_revision(&self.depot, &keyring, revision.as_ref())
     }
 
-    /// Stores a manifest. A manifest that retention pruned while it waited in the spool is acknowledged and discarded.
+    /// Stores a manifest. If retention pruned the snapshot while the manifest waited in the agent's spool, the manifest
+    /// is acknowledged and discarded.
     async fn accept_manifest(&self, sequence: u64, bytes: &[u8]) -> Result<(), Refusal> {
         match self.store_manifest(sequence, bytes).await {
             Err(refusal) if !refusal.may_pass() && is_prunable(&self.depot, self.opening.source, sequence)? => Ok(()),
@@ -344,14 +347,16 @@ impl ObjectWriter {
         } else {
             self.site.check_chain(&self.depot, source, &self.signer).await
         };
-        // A failed check must not lose the snapshot. The routine check repeats it, and reports any further failure.
+        // If the check of the chain's earlier files could not run, store the snapshot anyway. The periodic integrity
+        // check covers those files again, and reports any further failure.
         let is_damaged = checked.unwrap_or_else(|refusal| {
             tracing::warn!(%source, %refusal, "failed to check the earlier files of an increment");
             false
         });
-        // If the manifest is already stored, the locks of its packs were extended before that.
+        // Skip a manifest that is already stored: the Object Locks of its packs were extended before it was stored.
         if self.depot.backend().locks_packs() && !has_manifest(&self.depot, source, sequence)? {
-            // A missing pack can't be locked, and a refusal would hold up the full snapshot that replaces its chain.
+            // Ignore a locking error if the chain is damaged, because a missing pack can't be locked. Refusing this
+            // manifest would hold up the full snapshot that replaces the damaged chain.
             extend_for_snapshot(&self.depot, manifest.head())
                 .or_else(|error| if is_damaged { Ok(()) } else { Err(error) })?;
         }

@@ -1,7 +1,7 @@
 //! Checks that a depot still has the data that it confirmed, after downtime.
 //!
 //! Every manifest's signature is verified, and every pack's length and root. Reading all bytes is left to the scrub,
-//! because the depot's copies don't count until this check has finished.
+//! because this check must be quick: the coordinator does not count the depot's copies until it has finished.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::{Assignment, Refusal, Server, Stores, beside};
 use crate::depot::Depot;
 
 impl Server {
-    /// Checks a source's files. `confirmed` lists manifests that must be among them.
+    /// Checks a source's stored files. `confirmed` lists the sequence numbers of the manifests that must be present.
     pub async fn verify_stored(&self, assignment: Assignment, confirmed: Vec<u64>) -> Result<(), Refusal> {
         let stores = Arc::clone(&self.site.stores);
         beside(move || verify(stores.as_ref(), &assignment, &confirmed)).await?
@@ -25,12 +25,14 @@ impl Server {
     }
 }
 
-/// The source's repository and its manifests, which must include the confirmed ones.
+/// Returns the source's repository and the sequence numbers of its manifests. Fails if a manifest in `confirmed` is
+/// missing, unless retention has pruned it.
 fn list(stores: &dyn Stores, assignment: &Assignment, confirmed: &[u64]) -> Result<Option<(Depot, Vec<u64>)>, Refusal> {
     let Assignment { source, ref welcome, .. } = *assignment;
     let depot = stores.find(source, welcome.domain, welcome.signer.profile())?;
     let sequences = depot.as_ref().map(|depot| depot.sequences(source)).transpose()?.unwrap_or_default();
-    // Tombstones are written before a deletion, so they are read after the listing.
+    // Read the tombstones after listing the manifests. A tombstone is written before its manifest is deleted, so a
+    // concurrent deletion is then never mistaken for a loss.
     let prunable = depot.as_ref().map(|depot| depot.tombstones(source)).transpose()?.unwrap_or_default().prunable();
     if let Some(missing) = confirmed.iter().find(|it| sequences.binary_search(it).is_err() && !prunable.contains(**it))
     {

@@ -48,7 +48,8 @@ fn transient_faults_are_retried_and_no_data_is_lost() {
     let World { proxy, backend, direct, .. } = &world;
     let bytes = large(7);
 
-    // One connection breaks in the middle of a part, one before the response to a part, and one at the completion.
+    // Break three connections of a multipart upload: in the middle of a part, before the response to a part, and before
+    // the response to the completion request.
     proxy.set(&[
         rule("PUT", "partNumber=2", 1, Fault::CutRequest(1 << 20)),
         rule("PUT", "partNumber=1", 1, Fault::LoseAnswer),
@@ -101,7 +102,7 @@ fn persistent_faults_are_reported_with_their_cause() {
     let elsewhere = assert_error(ELSEWHERE, Code::DepotRefused);
     assert!(matches!(elsewhere, BackendError::Store(StoreError::WrongRegion { .. })), "{elsewhere:?}");
 
-    // A failed upload leaves neither a pack nor parts behind.
+    // A failed upload leaves neither a pack nor multipart upload parts behind.
     proxy.set(&[rule("PUT", "partNumber=2", FOREVER, Fault::CutRequest(10))]);
     let lost = put_large(backend, pack(1), &large(3)).unwrap_err();
     assert_eq!(lost.code(), Code::DepotUnreachable, "{lost:?}");

@@ -54,7 +54,8 @@ fn an_object_put_with_a_retention_cannot_be_deleted() {
 
     let found = versions(&moto);
     assert_eq!(found.len(), 5);
-    // Moto drops the retention of a multipart upload. The checks below show that it is requested in signed headers.
+    // Skip the pack that was uploaded in parts, because moto ignores the retention of a multipart upload. The checks
+    // below show that the retention is requested in signed headers.
     let in_parts = format!("{}.pack", pack(2));
     for (key, version) in found.iter().filter(|(key, _)| !key.ends_with(&in_parts)) {
         let (status, answer) = moto.ask("DELETE", &format!("/locked/{key}?versionId={version}"), "");
@@ -116,14 +117,15 @@ fn packs_that_a_later_snapshot_needs_are_retained_as_long_as_the_snapshot() {
         assert!(signed.contains("x-amz-checksum-sha256") && signed.contains("x-amz-sdk-checksum-algorithm"), "{head}");
     }
 
-    // A refusal to shorten a retention counts as success. Any other refusal means that changing it is not permitted.
+    // If the store refuses because the new retention would be shorter than the current one, the extension counts as
+    // successful. Any other refusal means that the depot lacks permission to change retentions.
     let denied = Rule { method: "PUT", path: "retention", times: usize::MAX, fault: Fault::Answer(DENIED) };
     proxy.set(&[denied]);
     locking(30).extend_retention(&packs[..2]).unwrap();
     let error = locking(60).extend_retention(&packs).unwrap_err();
     assert_eq!(error.code(), Code::DepotRefused);
     assert_eq!(packs.map(ends), after);
-    // This is how MinIO refuses.
+    // MinIO refuses to change a retention with this response instead.
     let invalid = "400 Bad Request\nContent-Type: application/xml\n\n<Error><Code>InvalidRequest</Code></Error>";
     proxy.set(&[Rule { fault: Fault::Answer(invalid), ..denied }]);
     locking(30).extend_retention(&packs[..2]).unwrap();

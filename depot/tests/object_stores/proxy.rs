@@ -71,7 +71,7 @@ impl Proxy {
         std::mem::take(&mut shared.injected)
     }
 
-    /// Returns the heads of the requests received since the rules were set.
+    /// Returns the request line and headers of each of the requests received since the rules were set.
     pub(crate) fn heads(&self) -> Vec<String> {
         self.shared.lock().unwrap().heads.clone()
     }

@@ -1,5 +1,5 @@
-//! An erasure is not done while Azure or Google Cloud Storage keeps a copy. No emulator has soft delete, so the proxy gives
-//! the responses of Azure's `List Blobs` and Google's `objects.list`.
+//! Tests that an erasure does not count as done while Azure or Google Cloud Storage keeps a soft-deleted copy. No
+//! emulator supports soft delete, so the proxy fakes the responses of Azure's `List Blobs` and Google's `objects.list`.
 
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -45,7 +45,8 @@ fn azure_versions_are_deleted_and_soft_deleted_blobs_are_awaited() {
         assert_eq!(proxy.set(&[]), rules.len());
         deletion == Deletion::Done
     };
-    // Azurite checks the signature, and lists a live blob.
+    // Without faked responses, the request reaches Azurite, which checks its signature and lists a blob that is not
+    // deleted.
     backend.put_manifest(SOURCE, 1, b"live").unwrap();
     assert!(is_done(false, &[]));
 
@@ -57,7 +58,8 @@ fn azure_versions_are_deleted_and_soft_deleted_blobs_are_awaited() {
     assert!(is_done(false, &[version, delete]));
     assert!(!is_done(false, &[version, delete, earlier]));
 
-    // In a shared repository, other sources' versions stay, and their later deletions don't count.
+    // In a shared repository, other sources' object versions are kept, and blobs that are soft-deleted after the
+    // erasure don't delay its completion.
     assert!(is_done(true, &[version]));
     assert!(!is_done(true, &[earlier]));
     assert!(is_done(true, &[later]));

@@ -1,4 +1,5 @@
-//! Coordinates a source's follower with its snapshots and the supervisor.
+//! Synchronises a source's transaction log follower with the source's backups and with the task that supervises
+//! followers.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -11,12 +12,12 @@ use strongroom_retention::journal::Breaches;
 
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Why a follower stops.
+/// Why the follower of a transaction log stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stop {
-    /// Another follower will continue the interval.
+    /// The stop is temporary: a later follower will continue the journal where this follower left off.
     Suspend,
-    /// The source is no longer followed here.
+    /// This agent no longer follows the source's transaction log.
     Retire,
 }
 
@@ -27,15 +28,17 @@ pub(super) struct Signals {
     pub is_capturing: bool,
     /// The number of backups that have ended, with or without a snapshot.
     pub captures: u64,
-    /// The number of the newest request for a durable mark.
+    /// The sequence number of the newest sync request, which asks the follower to save everything that the source has
+    /// committed so far.
     pub sync: u64,
 }
 
-/// What the depots have confirmed. It survives restarts.
+/// How much of a source's journal the depots have confirmed, and the source's RPO breaches. Saved across restarts.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Recovery {
     pub confirmed: Option<WallTime>,
-    /// The newest mark: its base snapshot's sequence number, the number of segments up to the mark, and its time.
+    /// Locates the journal's newest `Mark` entry: the sequence number of the base snapshot, the number of segments up
+    /// to the mark, and the mark's time.
     pub tip: Option<(u64, u64, WallTime)>,
     pub breaches: Breaches,
 }
@@ -44,12 +47,13 @@ pub(super) struct Recovery {
 pub(super) struct Shared {
     pub signals: Signals,
     pub is_running: bool,
-    /// The numbers of the newest request for a mark that was answered (`answered`), and that succeeded (`synced`).
+    /// `answered` is the number of the newest sync request that the follower has handled, even if it failed. `synced`
+    /// is the number of the newest request that succeeded.
     pub answered: u64,
     pub synced: u64,
     /// `Some` while the follower needs a snapshot. Holds the value of [`Signals::captures`] that the follower last saw.
     pub awaits_snapshot: Option<u64>,
-    /// The start and the reason of the open gap.
+    /// When the current gap in the journal began, and why.
     pub gap: Option<(WallTime, String)>,
     /// The follower's current failure. The text contains no class name and no address.
     pub failure: Option<(Code, String)>,
@@ -63,7 +67,8 @@ impl Shared {
     }
 }
 
-/// One source's shared state. It outlives the source's followers.
+/// The state that a source's transaction log follower shares with other threads. It is kept when the follower is
+/// replaced.
 #[derive(Default)]
 pub(in crate::daemon) struct Control {
     shared: Mutex<Shared>,
@@ -76,7 +81,8 @@ impl Control {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Held while a replication slot is created or dropped: two URLs may lead to the same server.
+    /// Takes the lock that is held while a replication slot is created or dropped. The lock is needed because the
+    /// source's former and current URLs may lead to the same server.
     pub(super) fn lock_slots(&self) -> MutexGuard<'_, ()> {
         self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -97,7 +103,8 @@ impl Control {
         !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
     }
 
-    /// Waits until the follower has saved everything that was committed before this call. Returns whether it has.
+    /// Waits until the log follower has saved every transaction that was committed before this call. Returns whether
+    /// the follower did so.
     pub(super) fn sync(&self, timeout: Duration, cancel: &AtomicBool) -> bool {
         let request = self.update(|shared| {
             shared.signals.sync += 1;

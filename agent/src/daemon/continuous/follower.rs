@@ -1,6 +1,6 @@
-//! Performs the steps of one source's follower, on its own thread.
+//! Follows one source's transaction log, on a dedicated thread.
 //!
-//! Any failure ends the session. The next one starts from the saved state, as a new process does.
+//! Any failure ends the follower's `Session`. The next session starts from the saved state, as after a process restart.
 
 use std::time::Duration;
 
@@ -25,9 +25,10 @@ use crate::daemon::job::JobContext;
 use crate::registered::RegisteredSource;
 use crate::spool::{SegmentSpool, SourceSpool, SpoolPosition, spooled_snapshot};
 
-/// The interval between marks, which bounds the data loss if the site is lost.
+/// The time between the journal's `Mark` entries, which serve as recovery points. It bounds the data loss if the site
+/// is lost.
 const MARK_INTERVAL: Duration = Duration::from_secs(3);
-/// The interval at which an idle source's position is saved and acknowledged.
+/// How often an idle source's log position is saved and acknowledged to the database server.
 const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(10);
 const READ_TIMEOUT: Duration = Duration::from_millis(100);
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
@@ -45,7 +46,8 @@ pub(super) struct Follower<'a> {
     pub control: &'a Control,
     pub source: SourceId,
     pub policy: &'a BackupPolicy,
-    /// `None` during a backup in a stopped room, which writes no segments.
+    /// The spools to write to. `None` during a backup in a stopped room, because such a backup writes no journal
+    /// segments.
     pub outlet: Option<&'a Outlet>,
 }
 
@@ -56,7 +58,8 @@ impl Follower<'_> {
         loop {
             let signals = control.signals();
             let result = Session::open(self).and_then(|mut session| session.run(signals));
-            // `source rm` on this host drops the slot and deletes the files without waiting for the follower.
+            // Also stop if the source is gone: `source rm` on this host drops the replication slot and deletes the
+            // source's files without waiting for the follower.
             if signals.stop.is_some() || matches!(self.context.folder.source(self.source), Ok(None)) {
                 return;
             }
@@ -76,18 +79,18 @@ impl Follower<'_> {
     }
 }
 
-/// Releases waiting backups, also after a panic.
+/// Unblocks the backups that are waiting for this follower, even after a panic.
 impl Drop for Follower<'_> {
     fn drop(&mut self) {
         self.control.update(|shared| shared.is_running = false);
     }
 }
 
-/// A mark that was requested from the reader.
+/// A request to the transaction log reader to emit a `Mark` entry.
 #[derive(Clone, Copy)]
 struct MarkRequest {
     at: MonotonicTime,
-    /// The [`Signals::sync`] that it answers.
+    /// The number of the sync request ([`Signals::sync`]) that the requested mark will answer.
     sync: u64,
 }
 
@@ -96,8 +99,8 @@ struct Session<'a> {
     source: RegisteredSource,
     store: Store<'a>,
     state: State,
-    /// The newest segment, until the spool has it. A segment is encrypted only once, so its name always has the same
-    /// bytes.
+    /// The newest encrypted journal segment, kept until it is written to the spool. A segment is encrypted only once,
+    /// so that a segment name always refers to the same bytes.
     unspooled: Vec<u8>,
     saved_at: Option<MonotonicTime>,
 }
@@ -111,7 +114,7 @@ impl<'a> Session<'a> {
         Ok(Self { follower, source, store, state, unspooled, saved_at: None })
     }
 
-    /// Performs one step.
+    /// Chooses and performs the follower's next step, such as creating a replication slot or reading the log.
     fn run(&mut self, signals: Signals) -> Result<(), Failure> {
         match signals.stop {
             Some(Stop::Suspend) => return Ok(()),
@@ -170,7 +173,8 @@ impl<'a> Session<'a> {
         let Follower { context, control, source, .. } = *self.follower;
         let (log, _slots) = (self.log()?, control.lock_slots());
         control.lock().awaits_snapshot = None;
-        // The supervisor retries this, and reports a failure.
+        // Ignore a failure to drop the replication slots at the source's former URLs. The supervisor task retries the
+        // drop, and reports if it fails.
         context.folder.release_former_slots(&self.source, &|former| context.drop_slot(former)).ok();
         self.state.slot = None;
         self.store.create_directory()?;
@@ -188,7 +192,8 @@ impl<'a> Session<'a> {
         self.save()
     }
 
-    /// Reads the log until there is a gap or another step might be due. Returns the gap, if any.
+    /// Reads the transaction log until the journal has a gap, or the follower must choose its next step again. Returns
+    /// the gap, if any.
     fn follow(&mut self, signals: Signals) -> Result<Option<Gap>, Failure> {
         let log = self.log()?;
         let Some(interval) = &mut self.state.interval else { return Ok(None) };
@@ -227,8 +232,8 @@ impl<'a> Session<'a> {
             }
             let timeout = if unconfirmed.is_some() { Duration::from_millis(1) } else { READ_TIMEOUT };
             let entry = reader.next(timeout).or_else(|error| self.fail(error))?;
-            // A reader can emit an unrequested mark directly before a gap. Such a mark does not show that the reader
-            // has caught up.
+            // Don't confirm a `Mark` entry that is directly followed by a gap. The log reader can emit such a mark
+            // without a request, so the mark does not show that the reader has caught up.
             if let Some((request, saved)) = unconfirmed.take().filter(|_| !matches!(entry, Some(Entry::Gap(_)))) {
                 self.confirm(reader, request, saved, captures)?;
                 is_pending = false;
@@ -257,8 +262,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Returns the read error, after saving the last idle mark: `status` might have shown that mark as a recovery
-    /// point.
+    /// Saves the follower's state, and then returns the read error. While the source is idle, the newest `Mark` entry
+    /// may be unsaved although `status` has already shown it as a recovery point.
     fn fail<T>(&mut self, error: SourceError) -> Result<T, Failure> {
         self.save()?;
         Err(error).attempt(|| READ_FAILED)
@@ -269,7 +274,8 @@ impl<'a> Session<'a> {
         !current.is_ok_and(|it| it.has_login_of(&self.source) && !is_masking(&it.facts.profile))
     }
 
-    /// Saves the state after an idle mark if a save is due, and returns whether it saved.
+    /// Handles a `Mark` entry with no change since the previous mark: saves the follower's state if a save is due.
+    /// Returns whether the state was saved.
     fn save_idle_mark(&mut self, request: MarkRequest) -> Result<bool, Failure> {
         let is_awaited = request.sync > self.follower.control.lock().synced;
         let is_due = is_awaited || self.saved_at.is_none_or(|at| request.at.since(at) >= IDLE_SAVE_INTERVAL);
@@ -279,7 +285,8 @@ impl<'a> Session<'a> {
         Ok(is_due)
     }
 
-    /// Reports a mark to the database server, the uploader and a waiting backup.
+    /// Tells the database server, the uploader and any waiting backup that the journal has reached a requested `Mark`
+    /// entry.
     fn confirm(
         &self,
         reader: &mut dyn LogReader,
@@ -288,7 +295,8 @@ impl<'a> Session<'a> {
         captures: u64,
     ) -> Result<(), Failure> {
         let Follower { control, outlet, .. } = *self.follower;
-        // Read the signals after the mark has arrived: a view that is opened later contains everything before the mark.
+        // Check for a running backup only after the `Mark` entry has arrived. A backup that opens its consistent view
+        // later sees everything before the mark, so the log position is then safe to acknowledge.
         let signals = control.signals();
         if let Some(position) = saved.filter(|_| !signals.is_capturing && signals.captures == captures) {
             reader.acknowledge(position).attempt(|| READ_FAILED)?;
@@ -320,7 +328,8 @@ impl<'a> Session<'a> {
         self.store.save(&self.state, &self.unspooled)
     }
 
-    /// Makes the newest part and the state durable, and spools the part.
+    /// Durably saves the newest batch of journal entries (`part`) and the follower's state. Then spools the batch as a
+    /// segment.
     fn store_part(&mut self, part: &[u8]) -> Result<(), Failure> {
         let Follower { context, policy, outlet, .. } = *self.follower;
         let reserve = context.settings.spool_free_bytes_min;
@@ -332,7 +341,8 @@ impl<'a> Session<'a> {
         if outlet.is_some() { self.spool_parts() } else { self.save() }
     }
 
-    /// Spools a segment for each part that has none.
+    /// Turns each locally saved part of the journal into an encrypted segment in the spool, unless that was already
+    /// done.
     fn spool_parts(&mut self) -> Result<(), Failure> {
         let Some(outlet) = self.follower.outlet else { return Ok(()) };
         loop {
@@ -348,7 +358,8 @@ impl<'a> Session<'a> {
             };
             let (part, until) = match self.store.part(&interval.base, interval.segments + 1) {
                 Ok(read) => read,
-                // The chain can't continue, so start again with a new slot and a snapshot.
+                // A saved part of the journal is unreadable, so the chain of segments can't continue. Reset the state,
+                // to start again with a new replication slot and snapshot.
                 Err(failure) => return self.store.save(&State::default(), &[]).and(Err(failure)),
             };
             let segment = self.store.next_segment(interval, &part, until, self.follower.policy)?;
@@ -359,7 +370,8 @@ impl<'a> Session<'a> {
     }
 }
 
-/// Adds this host's clock offset and its error to those that the mark records for the database server.
+/// Adds this host's clock offset and error bound to the database server's offset and error bound, which `mark` already
+/// contains.
 fn corrected(context: &JobContext, mark: Mark) -> Mark {
     let (ahead_us, error_us) = context.corrected.as_ref().and_then(CorrectedClock::ahead).unwrap_or_default();
     Mark { ahead_us: mark.ahead_us.saturating_add(ahead_us), error_us: mark.error_us.saturating_add(error_us), ..mark }

@@ -1,8 +1,8 @@
-//! Splits the entries of the open interval into parts.
+//! Splits the journal entries since the last snapshot into *parts*, each of which becomes one segment.
 //!
-//! The serialised fields describe only finished parts and idle marks (marks with no change since the previous one).
-//! After a crash, reading resumes after the last commit that they cover; the next `Begin` discards the rest of an
-//! interrupted transaction.
+//! The serialised fields describe only finished parts and idle marks (`Mark` entries with no change since the previous
+//! mark). After a crash, reading resumes after the last commit that those fields cover. If a transaction was only
+//! partly saved, the next `Begin` entry discards it.
 
 use std::mem::take;
 
@@ -17,27 +17,31 @@ use super::state::Base;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Interval {
     pub base: Base,
-    /// The number of finished parts.
+    /// The number of finished parts. A part is a batch of journal entries that becomes one segment.
     pub parts: u64,
-    /// The number of parts that have been encrypted for the depots, and the hash of the last such segment.
+    /// The number of journal segments that have been encrypted for the depots, and the hash of the last segment.
     pub segments: u64,
     pub last_segment: Option<HeadHash>,
     pub resume: Option<Position>,
-    /// The corrected time of the last mark, and that of the last mark in the newest part.
+    /// `until` is the corrected time of the last `Mark` entry. `part_until` is the corrected time of the last mark in
+    /// the newest finished part of the journal.
     pub until: Option<WallTime>,
     pub part_until: Option<WallTime>,
-    /// Why the interval ended: the reason without the class name, and with it.
+    /// The reason for the gap that ended this journal interval, in two forms: without the class name, and with it.
     pub gap: Option<(String, String)>,
-    /// The encoded `Start` entry, until the first part is finished.
+    /// The encoded `Start` entry, kept here until it is written to the first part of the journal.
     start: Vec<u8>,
-    /// The encoded last mark, if it confirmed no change. It is stored only when something follows it.
+    /// The last `Mark` entry, encoded, if nothing had changed since the mark before it. It is written to the journal
+    /// only when another entry follows.
     idle_mark: Vec<u8>,
     sequences: Option<BlobId>,
     has_unmarked_parts: bool,
-    /// A binlog reader may estimate commit times, and reports their error only with its next mark.
+    /// Whether the entries come from a MySQL binlog. A binlog reader may estimate commit times, and reports the error
+    /// bound of the estimates only in its next `Mark` entry.
     #[serde(default)]
     is_binlog: bool,
-    /// Whether a binlog reader left transactions in a part, and ended before the mark with their error bound.
+    /// Whether the error bound of some saved commit times is unknown. This happens if a binlog reader stops after
+    /// transactions were saved, but before it emits the `Mark` entry that carries the bound.
     #[serde(skip)]
     has_lost_error_bound: bool,
     #[serde(skip)]
@@ -70,7 +74,7 @@ impl Interval {
         interval
     }
 
-    /// Prepares for a new reader, which starts at [`Self::resume`].
+    /// Prepares for a new transaction log reader, which starts at the position [`Self::resume`].
     pub(super) fn connected(&mut self, coverage: Coverage) -> Result<(), EntryTooLarge> {
         self.discard_buffer();
         self.has_lost_error_bound = self.is_binlog && self.has_unmarked_parts;
@@ -80,7 +84,8 @@ impl Interval {
         Ok(())
     }
 
-    /// Adds an entry of a transaction. Returns a part when one is full.
+    /// Buffers a journal entry of a transaction. Once the buffer is full, returns the buffered entries as a finished
+    /// part of the journal.
     pub(super) fn push(&mut self, entry: &Entry) -> Result<Option<Vec<u8>>, EntryTooLarge> {
         entry.encode(&mut self.buffer)?;
         self.is_binlog |= matches!(entry, Entry::Begin(TransactionId::Binlog(_)));
@@ -92,7 +97,8 @@ impl Interval {
         Ok(is_full.then(|| self.cut()))
     }
 
-    /// Adds a mark. Returns a part unless nothing has changed since the previous mark.
+    /// Adds a `Mark` entry, and returns the buffered entries as a finished part of the journal. Returns `None` if
+    /// nothing has changed since the previous mark.
     pub(super) fn mark(&mut self, mut mark: Mark, ids: &IdFunctions) -> Result<Option<Vec<u8>>, EntryTooLarge> {
         let sequences = mark.sequences.as_ref().map(|it| ids.blob(it)).or(self.sequences);
         mark.sequences.take_if(|_| sequences == self.sequences);
@@ -116,7 +122,8 @@ impl Interval {
         Ok(part)
     }
 
-    /// Returns the last part. No mark will confirm the buffered transactions, so the part omits them.
+    /// Ends this journal interval with a gap, and returns the final encoded entries. Buffered transactions are omitted,
+    /// because no `Mark` entry will confirm them.
     pub(super) fn end(&mut self, gap: Gap) -> Vec<u8> {
         self.discard_buffer();
         self.gap = Some((gap.reason.clone(), gap.to_string()));
@@ -124,12 +131,12 @@ impl Interval {
         self.cut()
     }
 
-    /// The entries up to the last mark that are not yet in any part.
+    /// The encoded entries, up to the last `Mark`, that are not yet in a finished part of the journal.
     pub(super) fn tail(&self) -> Vec<u8> {
         [self.start.as_slice(), &self.idle_mark].concat()
     }
 
-    /// The last time to which the source can be restored from this interval or its base.
+    /// The last time to which the source can be restored from this journal interval or the snapshot at which it starts.
     pub(super) fn reach(&self) -> WallTime {
         self.until.unwrap_or(self.base.time)
     }

@@ -27,17 +27,19 @@ use super::state::{Base, State};
 use super::store::{Offer, Store};
 use crate::daemon::job::{JobContext, JobError, JobOptions};
 
-/// How long a backup waits for the follower before it opens its view, and after it has read the source.
+/// How long a backup waits for the log follower to catch up: `OPEN_TIMEOUT` before opening the consistent view, and
+/// `CLOSE_TIMEOUT` after reading the source.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 const CLOSE_TIMEOUT: Duration = Duration::from_mins(2);
 
-/// The journal during one backup. While it exists, the follower acknowledges nothing.
+/// One backup's access to its source's journal. While this value exists, the log follower acknowledges no position to
+/// the database server.
 pub(in crate::daemon) struct SnapshotJournal<'a> {
     control: &'a Control,
     cancel: &'a AtomicBool,
-    /// `None` unless the source is continuous.
+    /// The log follower's files; `None` unless the source is continuous.
     store: Option<Store<'a>>,
-    /// The state before the view was opened.
+    /// The log follower's saved state from before the backup opened its consistent view.
     before: State,
     closed: OnceCell<Interval>,
 }
@@ -116,14 +118,15 @@ impl OpenJournal for SnapshotJournal<'_> {
             omitted: OmittedColumns::of(body),
         };
         if let Err(failure) = store.save_offer(&offer) {
-            // The follower then reports a gap, and requests another snapshot.
+            // A warning is enough: without the saved `Offer`, the log follower reports a gap and requests another
+            // snapshot.
             tracing::warn!(why = failure.chain().join(": "), "the journal can't continue from this snapshot");
         }
         Some(report)
     }
 }
 
-/// Reports the outcome of the interval before a snapshot that was taken at `time`.
+/// Builds the report on the journal interval that precedes the snapshot taken at `time`.
 pub(super) fn report(
     interval: Option<&Interval>,
     absorbed: Option<&AbsorbedJournal>,
@@ -147,8 +150,8 @@ fn store_of<'a>(context: &'a JobContext, options: &JobOptions<'_>) -> Option<Sto
 }
 
 impl JobContext {
-    /// Takes a snapshot without a daemon. Follows the log of a continuous source during the backup, so
-    /// that the snapshot absorbs the transactions committed since the daemon stopped, and the slot advances.
+    /// Takes a snapshot without a daemon. Follows the transaction log of a continuous source during the backup, so that
+    /// the snapshot absorbs the transactions committed since the daemon stopped, and the replication slot advances.
     pub fn take_embedded(
         &self,
         options: &JobOptions<'_>,
@@ -181,7 +184,7 @@ impl JobContext {
     }
 }
 
-/// Stops a follower, also if the backup panics.
+/// Stops the log follower when dropped, even if the backup panics.
 struct SuspendOnDrop<'a>(&'a Control);
 
 impl Drop for SuspendOnDrop<'_> {

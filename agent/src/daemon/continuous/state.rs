@@ -1,4 +1,4 @@
-//! The durable state of a follower, and the choice of its next step.
+//! The durable state of a transaction log follower, and the choice of its next step.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{BlobId, SnapshotId};
@@ -16,12 +16,12 @@ pub(super) struct Slot {
     pub url: String,
 }
 
-/// A snapshot at which an interval can start.
+/// A snapshot from which the journal can continue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Base {
     pub snapshot: SnapshotId,
     pub sequence: u64,
-    /// The slot that existed before the snapshot's view was opened.
+    /// The replication slot that existed before the snapshot's consistent view was opened.
     pub slot: Slot,
     /// The snapshot's corrected time.
     pub time: WallTime,
@@ -34,16 +34,17 @@ pub(super) struct Base {
 pub(super) struct State {
     pub slot: Option<Slot>,
     pub interval: Option<Interval>,
-    /// Whether the log was lost since the interval's base.
+    /// Whether part of the transaction log has been lost since the journal's base snapshot.
     pub needs_full_scan: bool,
 }
 
-/// The state of the host, as input to the follower's next step.
+/// The current facts about the source on this host, from which the log follower chooses its next step.
 #[derive(Clone, Copy)]
 pub(super) struct Observed<'a> {
     pub url: &'a str,
     pub newest: Option<SnapshotId>,
-    /// The base that a backup offered for the newest sequence number. That backup may have failed afterwards.
+    /// The journal starting point that a backup saved under the newest snapshot sequence number. That backup may have
+    /// failed after saving it.
     pub offered: Option<&'a Base>,
     pub is_capturing: bool,
 }
@@ -76,7 +77,8 @@ impl State {
                 return Step::End(Gap::new("the journal can't continue from the newest snapshot"));
             }
         }
-        // Only marks advance a slot. If each interval ended before its first mark, the slot would retain ever more WAL.
+        // A replication slot advances only at `Mark` entries, so replace the slot if the last journal interval had
+        // none. If every interval ended before its first mark, the slot would retain ever more WAL.
         let is_stuck = |slot| self.interval.as_ref().is_some_and(|it| it.until.is_none() && &it.base.slot == slot);
         match &self.slot {
             _ if is_open => Step::Follow,
@@ -89,7 +91,8 @@ impl State {
         (self.interval, self.needs_full_scan) = (Some(Interval::new(base)), false);
     }
 
-    /// Ends the interval, and returns its last part if it was open.
+    /// Ends the current journal interval with a gap. Returns the interval's final encoded entries, or `None` if no
+    /// interval was open.
     pub(super) fn end(&mut self, gap: Gap) -> Option<Vec<u8>> {
         if gap.is_log_lost {
             (self.slot, self.needs_full_scan) = (None, true);

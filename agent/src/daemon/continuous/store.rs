@@ -1,9 +1,9 @@
-//! The files of a follower, all encrypted under the host key.
+//! The files of a transaction log follower, all encrypted under the host key.
 //!
 //! ```text
 //!   cache/<source>/journal/state           the state, and the newest segment until the spool has it
 //!   cache/<source>/journal/<base>-offer    what is needed to follow the log from that snapshot
-//!   cache/<source>/journal/<base>-<n>      a part of the open interval; it counts once the state names it
+//!   cache/<source>/journal/<base>-<n>      a part of the open interval; valid once `state` refers to it
 //!   cache/<source>/journal/recovery        the newest recovery point, and the breaches of the RPO
 //! ```
 //!
@@ -36,7 +36,8 @@ pub(super) const RECOVERY: &str = "recovery";
 const READ_FAILED: &str = "the agent can't read its copy of the journal";
 const WRITE_FAILED: &str = "the agent can't write the journal to its disk";
 
-/// A base with the inputs of its log reader.
+/// What a backup saves for the log follower: a base snapshot, and the inputs needed to read the transaction log from
+/// that snapshot onwards.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Offer {
     pub base: Base,
@@ -65,7 +66,7 @@ impl<'a> Store<'a> {
         self.context.folder.create_cache_dir(&AgentFolder::journal_of(self.source)).attempt(|| WRITE_FAILED)
     }
 
-    /// The state, and the bytes of the segment that the spool may lack.
+    /// Loads the follower's saved state, and the bytes of the newest segment if it may not have reached the spool.
     pub(super) fn load(&self) -> Result<(State, Vec<u8>), Failure> {
         Ok(self.read(STATE)?.unwrap_or_default())
     }
@@ -82,7 +83,8 @@ impl<'a> Store<'a> {
         self.write(&format!("{}-offer", offer.base.sequence), offer, &[])
     }
 
-    /// Writes an interval's newest part, as an unchained segment for this host.
+    /// Saves the newest part of the journal locally. The file has the segment format, but is encrypted under the host
+    /// key and has no hash link to the previous segment.
     pub(super) fn save_part(&self, interval: &Interval, part: &[u8], policy: &BackupPolicy) -> Result<(), Failure> {
         let head = self.head(&interval.base, interval.part_until);
         let segment = self.encrypt(&head, part, policy, Some(&self.host))?;
@@ -90,7 +92,8 @@ impl<'a> Store<'a> {
             .attempt(|| WRITE_FAILED)
     }
 
-    /// A part, with the time of its last mark.
+    /// Reads a locally saved part of the journal. Returns the encoded entries, and the time of the last `Mark` among
+    /// them.
     pub(super) fn part(&self, base: &Base, number: u64) -> Result<(Vec<u8>, Option<WallTime>), Failure> {
         let failed = |error: SegmentError| Failure::because(error.code(), READ_FAILED, error);
         let bytes =
@@ -99,7 +102,7 @@ impl<'a> Store<'a> {
         Ok((segment.open(&self.host).map_err(failed)?, segment.head().until))
     }
 
-    /// Encrypts a part for the depots, as the interval's next segment.
+    /// Encrypts a batch of journal entries (`part`) for the depots, as the next segment of `interval`.
     pub(super) fn next_segment(
         &self,
         interval: &Interval,
@@ -111,7 +114,8 @@ impl<'a> Store<'a> {
         self.encrypt(&SegmentHead { number, previous, ..self.head(&interval.base, until) }, part, policy, None)
     }
 
-    /// Removes the files of earlier intervals, and those of interrupted writes.
+    /// Removes the local journal files whose base snapshot has a sequence number below `base`, and any files left by
+    /// interrupted writes.
     pub(super) fn remove_before(&self, base: u64) {
         let disk = self.context.folder.disk();
         for name in disk.file_names(&AgentFolder::journal_of(self.source)).unwrap_or_default() {
@@ -122,7 +126,8 @@ impl<'a> Store<'a> {
         }
     }
 
-    /// A document and the bytes after it; `None` if the file is missing or corrupt.
+    /// Decrypts a file, and returns the value at its start and the remaining raw bytes. Returns `None` if the file is
+    /// missing or corrupt.
     pub(super) fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<(T, Vec<u8>)>, Failure> {
         let path = self.path(name);
         let stored = self.context.folder.disk().read_if_there(&path, FILE_BYTES_MAX).attempt(|| READ_FAILED)?;
@@ -152,7 +157,7 @@ impl<'a> Store<'a> {
         }
     }
 
-    /// Reads the keyring each time, so that a new key applies at once.
+    /// Encrypts journal entries as a segment. Reads the keyring on every call, so that a new key applies at once.
     fn encrypt(
         &self,
         head: &SegmentHead,

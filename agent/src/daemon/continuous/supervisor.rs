@@ -30,12 +30,12 @@ use crate::spool::SegmentSpool;
 const TICK: Duration = Duration::from_secs(1);
 /// The interval between requests for the policies, while any source is continuous.
 const POLICY_INTERVAL: Duration = Duration::from_secs(10);
-/// The interval between attempts to drop a slot.
+/// The interval between attempts to drop an unused replication slot.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a command or a shutdown waits for the coordinator, a follower or a server.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// The followers of one agent.
+/// The transaction log followers of one agent, by source.
 #[derive(Default)]
 pub(in crate::daemon) struct Followers(Mutex<BTreeMap<SourceId, Supervised>>);
 
@@ -44,7 +44,8 @@ struct Supervised {
     control: Arc<Control>,
     /// The policy with which the follower was started.
     policy: Option<BackupPolicy>,
-    /// When following was last enabled. Earlier receipts are ignored, or the disabled period would count as a breach.
+    /// When continuous protection was last enabled. Earlier depot receipts are ignored, because the disabled period
+    /// would otherwise count as an RPO breach.
     enabled: Option<MonotonicTime>,
     /// The recovery point that was saved last.
     saved: Option<WallTime>,
@@ -76,8 +77,8 @@ pub(in crate::daemon) async fn supervise(agent: Arc<AgentState>) {
     tokio::join!(learn, tick);
 }
 
-/// Applies a source's current policy. If the source is no longer followed, waits briefly until its replication slot is
-/// dropped.
+/// Applies a source's current policy. If the source's transaction log is no longer followed, waits briefly until its
+/// replication slot is dropped.
 pub(in crate::daemon) async fn refresh(agent: &Arc<AgentState>, source: SourceId) {
     agent.fetch_policies().await;
     let control = agent.followers().control(source);
@@ -107,7 +108,8 @@ async fn stop_follower(control: Arc<Control>, stop: Stop) {
 }
 
 fn reconcile(agent: &Arc<AgentState>) {
-    // `source rm` on this host is visible before the coordinator is asked again.
+    // Skip sources that `source rm` has removed on this host. The cached policies still list them until the next
+    // request to the coordinator.
     let mut wanted = agent.policy_cache().all_followed();
     wanted.retain(|source, _| !matches!(agent.folder().source(*source), Ok(None)));
     let (with_slots, mut all) = (agent.folder().sources_with_slots(), agent.followers().lock());
@@ -186,7 +188,8 @@ impl Supervised {
         })
     }
 
-    /// Saves the recovery point often enough that a crash neither hides an RPO breach nor is mistaken for one.
+    /// Saves the recovery point often enough that, after a crash, the saved value neither hides a real RPO breach nor
+    /// suggests a false one.
     fn save_if_due(&mut self, agent: &Arc<AgentState>, source: SourceId, rpo_s: u64) {
         let Some(confirmed) = self.control.lock().recovery.confirmed else { return };
         if self.saved.is_none_or(|saved| confirmed.0.abs_diff(saved.0) / 1_000_000 >= rpo_s / 4) {
@@ -202,7 +205,8 @@ impl Supervised {
         let (ahead_us, _) = context.corrected.as_ref().and_then(CorrectedClock::ahead).unwrap_or_default();
         let now = WallTime(reading.wall.0.saturating_sub(ahead_us));
         let uploads = self.uploader.as_ref().map(|(spool, _)| spool.progress());
-        // The route omits depots that are down.
+        // The coordinator omits depots that are down from the upload destinations, so there may be fewer destinations
+        // than required copies. The recovery point must not advance in that case.
         let lacks_depots =
             uploads.as_ref().is_some_and(|it| (1..usize::from(policy.copies)).contains(&it.depots.len()));
         let mut shared = self.control.lock();
@@ -244,7 +248,8 @@ fn store(context: &JobContext, source: SourceId) -> Option<Store<'_>> {
     Store::open(context, &context.registered(source).ok()?).ok()
 }
 
-/// Ignores failures: they lose only the record of recent breaches, and the follower reports disk errors itself.
+/// Saves the source's recovery point and RPO breaches. Errors are ignored: only the record of recent breaches is lost,
+/// and the log follower reports disk errors itself.
 fn save_recovery(context: &JobContext, source: SourceId, control: &Control) {
     let recovery = control.lock().recovery.clone();
     if let Some(store) = recovery.confirmed.and_then(|_| store(context, source)) {
@@ -290,7 +295,8 @@ impl Followers {
         Some(context.folder.slot_problem(source))
     }
 
-    /// Stops a source's follower and uploader. The supervisor starts them again if its policy requires it.
+    /// Stops a source's follower and uploader. The supervisor starts them again if the source's backup policy still
+    /// requires them.
     pub(in crate::daemon) async fn release(&self, source: SourceId) {
         stop_follower(self.control(source), Stop::Suspend).await;
         let uploader = self.lock().get_mut(&source).and_then(|it| it.uploader.take());

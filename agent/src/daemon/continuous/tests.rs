@@ -122,7 +122,8 @@ fn a_report_has_a_gap_for_every_time_that_is_not_recoverable() {
     );
 }
 
-/// A log in which transaction `n` has `sizes[n]` changes, three of which fill a part. Every second one precedes a mark.
+/// Builds a log in which transaction `n` has `sizes[n]` changes. Three changes fill `PART_BYTES_TARGET`. A `Mark` entry
+/// follows every second transaction.
 fn log(sizes: &[usize], resume: Option<Position>) -> Vec<Entry> {
     let change = Entry::Change(Change {
         class: "c".repeat(PART_BYTES_TARGET / 3),

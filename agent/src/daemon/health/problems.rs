@@ -10,9 +10,9 @@ use super::HealthEndpoints;
 use super::metrics::AgentStatus;
 
 const HOUR_US: i64 = 3_600_000_000;
-/// How long a snapshot may wait in the spool.
+/// How long a snapshot may wait in the spool before the agent reports a problem.
 const WAITING_HOURS_MAX: i64 = 6;
-/// How long an upload may continue after its window has closed.
+/// How long an upload may continue after the source's backup window has closed, before it counts as a problem.
 const OVERRUN_S_MAX: u64 = 600;
 
 pub(crate) struct AgentProblems {
@@ -44,7 +44,8 @@ impl Problems for AgentProblems {
 }
 
 fn backlog(status: &AgentStatus) -> Option<Problem> {
-    // A large snapshot fills the spool even while its upload works.
+    // A full spool is a problem only if uploads are also blocked: a large snapshot fills the spool even while its
+    // upload works.
     if status.waiting.bytes > status.spool_bytes_max / 10 * 9 && !status.blocked_sources.is_empty() {
         return Some(Kind::SPOOL_BACKLOG.problem("its spool is full and its uploads fail, so new backups wait"));
     }

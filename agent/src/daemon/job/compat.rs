@@ -3,7 +3,7 @@
 use super::{Arc, BackupOutcome, ComparisonContext, Disk, Finding, JobContext, JobError, JobOptions, ScanMode};
 
 impl JobContext {
-    /// Takes a snapshot between the source's hooks.
+    /// Takes a snapshot, and runs the source's hooks before and after.
     pub fn take(
         &self,
         options: &JobOptions<'_>,

@@ -1,8 +1,8 @@
 //! A bit set of operations, with a compact key for memoisation.
 //!
-//! The search takes operations almost in invocation order, so the set has a prefix of full words and a suffix of empty
-//! words. A [`BitsKey`] stores only the words in between, so a memo entry costs no more for a long history than for a
-//! short one.
+//! The search linearizes operations almost in invocation order, so the set has a prefix of full words and a suffix of
+//! empty words. A [`BitsKey`] stores only the words in between, so a memo entry costs no more for a long history than
+//! for a short one.
 
 const WORD_BITS: usize = 64;
 
@@ -10,7 +10,7 @@ const WORD_BITS: usize = 64;
 #[derive(Debug, Default)]
 pub(super) struct Bits {
     words: Vec<u64>,
-    /// The number of leading words that are full.
+    /// The number of leading words in which every bit is set.
     full: usize,
     /// One past the index of the last non-empty word.
     end: usize,
@@ -98,7 +98,7 @@ mod tests {
     }
 
     fn numbers() -> impl Strategy<Value = BTreeSet<usize>> {
-        // Searches produce sets that start with full words.
+        // Start each set with a run of set bits, like the sets that the linearizability search produces.
         (0..LEN, prop::collection::btree_set(0..LEN, 0..12)).prop_map(|(full, more)| (0..full).chain(more).collect())
     }
 

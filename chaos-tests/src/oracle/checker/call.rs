@@ -5,7 +5,8 @@
 
 use crate::oracle::history::{Operation, Outcome};
 
-/// An operation, with its response if the search must explain that response.
+/// An operation as the linearizability search sees it. `answer` is `None` if the response was lost, or came after the
+/// point at which the history was truncated.
 pub(super) struct Call<'a, I, O> {
     pub(super) operation: &'a Operation<I, O>,
     pub(super) answer: Option<Answer<'a, O>>,

@@ -1,8 +1,8 @@
 //! The ordered list of calls and responses that the search has not yet linearized.
 //!
-//! This is a doubly linked list over the events of the completed operations. Taking an operation unlinks its call and
-//! its response; backtracking relinks them in LIFO order, at the cost of four links (Lowe 2017). The candidates for the
-//! next operation are the calls before the first response.
+//! This is a doubly linked list over the events of the completed operations. Linearizing an operation unlinks its call
+//! and its response; backtracking relinks them in LIFO order, at the cost of four pointer updates (Lowe 2017). The
+//! candidates for the next operation are the calls before the first response.
 
 /// The index of an event in the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,11 +13,13 @@ pub(super) struct EntryAt(usize);
 pub(super) enum Entry {
     /// Operation `call` was invoked.
     Call { call: usize },
-    /// A response at position `order` in the event order. Operations invoked after the first response must wait.
+    /// A response at position `order` among the history's events. Operations invoked after the list's first response
+    /// can't be linearized yet.
     Answer { order: usize },
 }
 
-/// The circular list. Event 0 is the sentinel, which precedes the first event and follows the last.
+/// A circular linked list of the calls and responses that are not yet linearized. Event 0 is the sentinel, which
+/// precedes the first event and follows the last.
 #[derive(Debug)]
 pub(super) struct Entries {
     events: Vec<Entry>,
@@ -61,7 +63,7 @@ impl Entries {
         list
     }
 
-    /// Whether every operation has been taken.
+    /// Whether every completed operation has been linearized.
     pub(super) fn is_empty(&self) -> bool {
         self.next[SENTINEL] == SENTINEL
     }

@@ -1,9 +1,9 @@
 //! Memoises the nodes that a search has visited.
 //!
-//! A node consists of the completed operations taken, the resulting state, and the lost operations taken. Node A
-//! subsumes node B if they differ only in that A has taken a subset of B's lost operations, because every continuation
-//! from B is then also possible from A. The table grows by at most one entry per step, so the step budget bounds its
-//! memory.
+//! A node consists of the completed operations linearized so far, the resulting state, and the linearized *lost*
+//! operations (those without a response). Node A subsumes node B if they differ only in that A has linearized a subset
+//! of B's lost operations, because every continuation from B is then also possible from A. The table grows by at most
+//! one entry per step, so the step budget bounds its memory.
 
 use std::collections::HashMap;
 use std::collections::hash_map::DefaultHasher;
@@ -11,12 +11,13 @@ use std::hash::{BuildHasherDefault, Hash};
 
 use super::bits::BitsKey;
 
-/// The visited nodes. The hasher has a fixed key, and nothing depends on the table's iteration order.
+/// The nodes that the linearizability search has visited. The search stays deterministic: the hasher has a fixed key,
+/// and nothing depends on the table's iteration order.
 pub(super) struct Memo<T> {
     visited: HashMap<(BitsKey, T), Vec<BitsKey>, BuildHasherDefault<DefaultHasher>>,
 }
 
-/// Whether a node is new, and the number of comparisons needed to find out.
+/// Whether a search node had not been visited before, and the number of comparisons needed to find out.
 pub(super) struct Visit {
     pub(super) is_new: bool,
     pub(super) comparisons: u64,
@@ -27,7 +28,8 @@ impl<T: Eq + Hash> Memo<T> {
         Self { visited: HashMap::default() }
     }
 
-    /// Records a node, unless a visited node subsumes it.
+    /// Records a search node as visited, unless an earlier node makes it redundant. Such a node has the same `taken`
+    /// and `state`, and a subset of `lost_taken`.
     pub(super) fn visit(&mut self, taken: BitsKey, state: T, lost_taken: BitsKey) -> Visit {
         let known = self.visited.entry((taken, state)).or_default();
         let comparisons = known.len() as u64;

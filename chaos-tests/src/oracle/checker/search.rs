@@ -1,10 +1,10 @@
 //! The backtracking search for a linearization of one key's operations.
 //!
-//! The search tries completed operations first, in invocation order, and a lost operation only when no completed one
-//! makes progress. Most lost operations explain nothing, so they are never examined. Three pruning rules limit the cost
-//! of lost operations: one that would not change the state is never taken; among those with equal inputs, the earliest
-//! is taken first; and a node reached with fewer of them subsumes one reached with more (see [`Memo`]). None of these
-//! rules can hide a valid order.
+//! The search tries completed operations first, in invocation order, and a *lost* operation (one without a response)
+//! only when no completed operation makes progress. Most lost operations explain nothing, so they are never examined.
+//! Three pruning rules limit the cost of lost operations. A lost operation that would not change the state is never
+//! taken. Among lost operations with equal inputs, the earliest is taken first. A node is skipped if it was already
+//! reached with a subset of its lost operations (see [`Memo`]). None of these rules can hide a valid order.
 //!
 //! ```text
 //! candidate ──► valid and not visited ──► take it: unlink it from the list, restart at the first candidate
@@ -29,9 +29,9 @@ pub(super) struct Searched {
 /// The outcome of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Found {
-    /// Some order explains all responses.
+    /// Some sequential order of the operations produces all recorded responses.
     Order,
-    /// No order explains the responses.
+    /// No sequential order of the operations produces the recorded responses.
     NoOrder,
     /// The step budget was exhausted.
     OutOfSteps,
@@ -62,25 +62,27 @@ struct Search<'a, S: Spec> {
     steps: u64,
 }
 
-/// A lost operation, with the index of the previous lost operation that has the same input.
+/// An operation that got no response. `previous_equal` is the index of the previous such operation with the same input.
 struct Lost<'a, I> {
     input: &'a I,
     invoked: usize,
     previous_equal: Option<usize>,
 }
 
-/// One step of the search path and the state before it.
+/// An operation that the search has linearized, and the object's state before that operation, for backtracking.
 struct Taken<T> {
     candidate: Candidate,
     before: T,
 }
 
-/// A candidate for the next operation.
+/// An operation that the search may linearize next.
 #[derive(Clone, Copy)]
 enum Candidate {
-    /// The completed operation whose call is at this entry. At a response entry, the lost operations are tried next.
+    /// The completed operation whose call event is at this position in the event list. If the event there is a
+    /// response, the search moves on to the operations that got no response.
     Answered(EntryAt),
-    /// The lost operation `lost` with the `choice`-th state it can lead to, if it was invoked before `first_answer`.
+    /// An operation that got no response. `lost` is its index, and `choice` selects one of the states that it can lead
+    /// to. It is eligible only if it was invoked before the event `first_answer`.
     Lost { lost: usize, choice: usize, first_answer: usize },
 }
 
@@ -88,9 +90,9 @@ enum Candidate {
 enum Tried<T> {
     /// The candidate is valid and leads to this state.
     Leads(T),
-    /// The candidate is invalid; try this one next.
+    /// The candidate is invalid. The value is the candidate to try next.
     Next(Candidate),
-    /// The current node has no more candidates.
+    /// No operation is left to try at this point of the search.
     Exhausted,
 }
 
@@ -195,7 +197,7 @@ impl<'a, S: Spec> Search<'a, S> {
         }
     }
 
-    /// Advances the search by `candidate`, unless the resulting node was already visited.
+    /// Linearizes `candidate` as the next operation, unless the search has already visited the resulting node.
     fn take(&mut self, candidate: Candidate, state: S::State) -> bool {
         self.mark(candidate, true);
         let visit = self.memo.visit(self.taken.key(), state.clone(), self.lost_taken.key());
@@ -211,7 +213,7 @@ impl<'a, S: Spec> Search<'a, S> {
         true
     }
 
-    /// Backtracks one step and returns the candidate after the one that was undone.
+    /// Undoes the most recently linearized operation, and returns the next candidate to try in its place.
     fn backtrack(&mut self) -> Option<Candidate> {
         let Taken { candidate, before } = self.path.pop()?;
         self.state = before;

@@ -34,7 +34,8 @@ impl<S: Spec> Checker<'_, S> {
     }
 }
 
-/// Truncates after the first response that can't be explained. All longer prefixes fail too, so bisection finds it.
+/// Truncates the history after the first response that makes it non-linearizable. All longer prefixes are
+/// non-linearizable too, so bisection finds that response.
 fn cut<'a, S: Spec>(checker: &mut Checker<'_, S>, calls: Calls<'a, S>) -> Calls<'a, S> {
     let mut answers: Vec<usize> = calls.iter().filter_map(|call| call.answer).map(|answer| answer.order).collect();
     answers.sort_unstable();
@@ -50,12 +51,13 @@ fn cut<'a, S: Spec>(checker: &mut Checker<'_, S>, calls: Calls<'a, S>) -> Calls<
             right = middle;
         }
     }
-    // Even if no shorter prefix fails, events may follow the last response, so truncate there.
+    // Truncate even if bisection found no shorter failing prefix, to drop the events after the last response.
     let cut_at = wrong.checked_sub(1).and_then(|at| answers.get(at)).copied().unwrap_or(0);
     least.iter().filter_map(|call| call.as_of(cut_at)).collect()
 }
 
-/// Drops operations that change nothing, in chunks that start at half the history and then halve in size.
+/// Shrinks a counterexample by dropping operations that don't change the state. It first tries chunks of half the
+/// history, and then halves the chunk size repeatedly.
 fn drop_reads<'a, S: Spec>(checker: &mut Checker<'_, S>, calls: Calls<'a, S>) -> Calls<'a, S> {
     let spec = checker.spec;
     let is_read = |call: &Call<'a, S::Input, S::Output>| spec.is_read(call.input(), call.output());

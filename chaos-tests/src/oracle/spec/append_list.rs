@@ -3,9 +3,9 @@
 //! A read shows which appends took effect, in which order and how often, so this object detects more bugs than the
 //! others.
 //!
-//! The longest list that was read serves as lookahead: a list only grows, so each position always holds the value that
-//! this read saw there. An append that would put a different value there is rejected immediately. The state is
-//! therefore only a length, and the search never tries append orders that a later read rules out.
+//! The longest list that was read lets the search prune early. A list only grows, so each position always holds the
+//! value that this read saw there. An append that would put a different value there is rejected immediately. The state
+//! is therefore only a length, and the search never tries append orders that a later read rules out.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -34,23 +34,24 @@ pub enum ListAnswer {
     Appended,
 }
 
-/// The state of a list, reduced to what the history's responses can distinguish.
+/// The state of a list. Only the length varies, because the longest list that any read returned determines the values.
 #[derive(Clone, Debug)]
 pub struct ListState {
     len: usize,
-    /// The longest list read in this history. Values beyond it were never observed.
+    /// The longest list that any read in this history returned. No client observed values at later positions.
     longest: Arc<[Value]>,
 }
 
 impl ListState {
-    /// Returns the state after appending `value`, or `None` if that contradicts the longest list.
+    /// Returns the state after appending `value`, or `None` if the history's longest read saw a different value at that
+    /// position.
     fn append(&self, value: Value) -> Option<Self> {
         let is_possible = self.longest.get(self.len).is_none_or(|seen| *seen == value);
         is_possible.then(|| Self { len: self.len + 1, longest: Arc::clone(&self.longest) })
     }
 }
 
-// All states of one history share the longest list.
+// Compare only the lengths, because `longest` is the same in all states of one history.
 impl PartialEq for ListState {
     fn eq(&self, other: &Self) -> bool {
         self.len == other.len

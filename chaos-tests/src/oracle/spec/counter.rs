@@ -40,7 +40,8 @@ impl Spec for Counter {
         0
     }
 
-    /// An addition that overflows has no valid response, because the workload exceeds the counter's range.
+    /// Rejects every response to an addition that overflows `u64`, because the workload has then exceeded the counter's
+    /// range.
     fn step(&self, state: &u64, input: &Self::Input, output: &Self::Output) -> Option<u64> {
         match (input.action, output) {
             (CounterAction::Read, CounterAnswer::Sum(seen)) => (seen == state).then_some(*state),

@@ -80,7 +80,8 @@ impl Spec for Register {
 
     fn is_unobserved(&self, input: &Self::Input, all: &[(&Self::Input, Option<&Self::Output>)]) -> bool {
         let RegisterAction::Write(value) = input.action else { return false };
-        // A compare-and-set may depend on any value, even one that it does not name.
+        // Any compare-and-set may have observed this write: a value other than the expected one also affects its
+        // result.
         all.iter().all(|(other, output)| {
             !matches!(other.action, RegisterAction::CompareAndSet { .. })
                 && *output != Some(&RegisterAnswer::Holds(Some(value)))

@@ -61,13 +61,13 @@ struct State {
 /// A period during which an agent owns the source.
 #[derive(Clone, Copy)]
 pub(super) struct Ownership {
-    /// The number of earlier moves of the source.
+    /// How many times the source had moved between agents when this agent's ownership began.
     pub(super) moves: u8,
-    /// The newest snapshot at the start of the period.
+    /// The sequence number and head hash of the source's newest snapshot when this agent's ownership began.
     pub(super) base: Option<(u64, HeadHash)>,
 }
 
-/// Returns the key that signs heads after `moves` moves.
+/// Returns the key that signs manifest heads after the source has moved between agents `moves` times.
 pub(super) fn signing_key(moves: u8) -> Result<SigningKey, InvariantViolation> {
     SigningKey::from_seed(CipherSuite::Blake3, &[7 + moves; 32]).map_err(|error| simulator_error(&error))
 }
@@ -99,7 +99,8 @@ impl Agent {
         self.disk.crash_with(unsynced);
     }
 
-    /// Empties the agent's spool and gives the agent a new key, as adopting a source does.
+    /// Empties the agent's spool and gives the agent a new signing key, as happens when a real agent takes over a
+    /// source.
     pub(super) fn adopt(&self, ownership: Ownership, installation: &Installation) -> Result<(), InvariantViolation> {
         self.stop(Unsynced::Kept);
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
@@ -142,7 +143,8 @@ impl Agent {
     }
 }
 
-/// Records the snapshots for which `backup` would report success.
+/// Watches the upload status, and tells the checker about each snapshot for which the `backup` command would report
+/// success.
 async fn note_stored(mut standing: watch::Receiver<UploadStatus>, checker: Arc<Checker>) {
     let mut known = standing.borrow().kept;
     while let Ok(kept) = standing.wait_for(|it| it.kept > known).await.map(|it| it.kept) {
@@ -185,8 +187,8 @@ impl Backups {
         }
     }
 
-    /// Starts a run as the scheduler would, and sometimes requests a full snapshot. Returns `None` if no leader is
-    /// reachable; the snapshot is then taken without a run.
+    /// Registers a backup run with the coordinator as the scheduler would, and sometimes requests a full snapshot.
+    /// Returns `None` if no leader is reachable; the snapshot is then taken without a registered run.
     fn start_run(&mut self) -> Option<RunId> {
         if self.client.rng.in_a_thousand(400) {
             self.spool.set_needs_full_snapshot(true);
@@ -222,7 +224,8 @@ impl Backups {
         let mut packs = Vec::new();
         for _ in 0..self.client.rng.between(0, 2) {
             packs.extend(self.domain.put_packs(&self.spool, &mut self.client.rng)?);
-            // Some captures outlast the trash period, while their first packs are in the depots already.
+            // Make some captures take longer than the trash period. Their first packs are then in the depots for all
+            // that time, before any manifest refers to them.
             let is_slow = self.has_retention && self.client.rng.in_a_thousand(100);
             pause(Duration::from_millis(self.client.rng.between(1, if is_slow { 150_000 } else { 3_000 }))).await;
         }
@@ -275,7 +278,8 @@ impl Client {
         Ok(route)
     }
 
-    /// Sends a change in a session. After a failure, the next change opens a new session.
+    /// Sends a state-changing request in the agent's client session. After a failure, the next request opens a new
+    /// session.
     async fn change(
         &mut self,
         ask: impl Fn(&Self, Option<Session>) -> Result<Done, Unanswered> + Send + Sync,

@@ -1,4 +1,5 @@
-//! The invariants. They are checked against the depots' disks rather than the cluster's own records.
+//! The invariants of the multi-region simulation. They are checked against the depots' disks rather than the cluster's
+//! own records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -22,7 +23,7 @@ use crate::invariants::InvariantViolation;
 use crate::sites::event_log::EventLog;
 use crate::sites::simulator_error;
 
-/// An upper bound on the number of snapshots in a run.
+/// An upper bound on the number of snapshots in a simulation run.
 const SNAPSHOTS_MAX: usize = 1_000;
 
 /// The checker's record of acknowledged operations and events.
@@ -33,7 +34,7 @@ pub(super) struct Checker {
 
 #[derive(Default)]
 struct State {
-    /// The heads whose commit was acknowledged to an agent.
+    /// The hashes of the manifest heads whose commit was acknowledged to an agent, by sequence number.
     committed: BTreeMap<u64, HeadHash>,
     /// The snapshots that were reported as stored or protected, and must stay restorable.
     stored: BTreeSet<u64>,
@@ -106,12 +107,12 @@ impl Checker {
         lock(&self.state).is_healing
     }
 
-    /// Records the collected snapshots, and checks that the policy allowed their collection.
+    /// Records the newly collected (deleted) snapshots, and checks that the retention policy allowed their deletion.
     pub(super) fn note_tombstones(&self, tombstones: &Tombstones) {
         let new = tombstones.collected.without(&lock(&self.state).collected);
         for sequence in new.numbers() {
             self.count("collected snapshot");
-            // The newest commit may not have been recorded here yet.
+            // The `+ 1` allows for a newly committed snapshot that the checker has not recorded yet.
             if sequence + u64::from(KEEP_LAST) > self.newest() + 1 {
                 self.fail("retained snapshots stay", format!("snapshot {sequence} is among the last ones"));
             }
@@ -146,7 +147,8 @@ impl Installation {
         self.depots().filter(move |(_, host)| holds(&host.depot(), sequence)).map(|(region, _)| region)
     }
 
-    /// Returns the catalogue's heads, and whether it lists each snapshot as protected.
+    /// Returns the snapshots in the coordinator's catalogue by sequence number: each snapshot's head hash, and whether
+    /// the snapshot is listed as protected.
     pub(super) fn catalogue(&self) -> Result<BTreeMap<u64, (HeadHash, bool)>, InvariantViolation> {
         let read = self.cluster.inspect(|member| {
             let rows = member.machine().rows();
@@ -218,8 +220,8 @@ impl Installation {
         })
     }
 
-    /// Checks that a snapshot newer than `after` is stored. The first such snapshot and all earlier acknowledged ones
-    /// must have all their copies, unless they were collected.
+    /// Checks that a snapshot with a sequence number above `after` was reported as stored. The first such snapshot and
+    /// all snapshots reported before it must have all their required copies, unless retention has deleted them.
     pub(super) fn is_protected(&self, after: u64) -> Result<(), String> {
         let catalogue = self.catalogue().map_err(|broken| broken.to_string())?;
         let state = lock(&self.checker.state);

@@ -1,7 +1,7 @@
 //! Three coordinator members, each with its log, state, failure detector, and services for agents and depots.
 //!
-//! A request runs until no member has work left. If there is no response by then, the caller gives up, although the
-//! request may still be committed later.
+//! After a request is sent, the simulation runs the members until none has work left. If there is no response by then,
+//! the caller gives up, although the request may still be committed later.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -33,12 +33,13 @@ use crate::random::SeededRng;
 use crate::sites::event_log::EventLog;
 use crate::sites::simulator_error;
 
-/// Longer than a real tick, so that simulating minutes is cheap. An election takes 5 to 10 seconds.
+/// The interval between Raft ticks. It is longer than in production, so that simulating minutes is cheap. An election
+/// takes 5 to 10 seconds.
 const TICK: Duration = Duration::from_millis(500);
 const CONFIG: MemberConfig =
     MemberConfig { segment_bytes: 256 << 10, flush_ticks_max: 200, count_ticks: 200, ..MemberConfig::LAN };
 
-/// A member's engine and services.
+/// A member's Raft engine and its gRPC services for agents and depots.
 pub(super) struct Services {
     pub(super) engine: Engine,
     pub(super) agents: AgentService,
@@ -66,7 +67,8 @@ struct Process {
     services: Arc<Services>,
 }
 
-/// The messages that a member has sent, each with the path of its Raft snapshot file, if it has one.
+/// The Raft messages that a member has sent. A message that carries a Raft snapshot is paired with the path of the
+/// snapshot file.
 #[derive(Default)]
 struct Sent(Mutex<Vec<(Envelope, Option<String>)>>);
 
@@ -102,7 +104,8 @@ pub(super) fn request<T>(from: &PeerIdentity, message: T) -> tonic::Request<T> {
     request
 }
 
-/// Calls a service method, and returns the given variant of the reply's result or its failure.
+/// Calls a gRPC method of the cluster. Returns the value in the reply's `$variant`, or the failure that the reply
+/// reports.
 macro_rules! rpc {
     ($caller:expr, $method:path, $service:ident, $message:expr, $reply:ident::$variant:ident) => {
         $caller.cluster.call($caller.region, async |services| {
@@ -128,7 +131,8 @@ impl Cluster {
         lock(&self.state).loss = per_thousand;
     }
 
-    /// Starts a region's member, if it has one that is not running. The first member bootstraps the cluster.
+    /// Starts a region's member, unless the region has no member or the member is already running. The first member
+    /// bootstraps the cluster.
     pub(super) fn start(&self, region: Region) -> Result<(), InvariantViolation> {
         let mut state = lock(&self.state);
         let Some(disk) = state.disks.get(&region).filter(|_| !state.running.contains_key(&region)) else {

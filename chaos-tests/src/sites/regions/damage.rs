@@ -17,9 +17,9 @@ use crate::installation::SOURCE;
 use crate::invariants::InvariantViolation;
 use crate::sites::simulator_error;
 
-/// The event counted when a depot reports new damage.
+/// The name of the event that the checker counts when a depot reports new damage.
 pub(super) const REPORTED: &str = "reported damage";
-/// Within this time every depot has run a routine or requested check.
+/// The time within which every depot checks its files, either routinely or on request.
 const CHECK_TIME: Duration = Duration::from_secs(75);
 
 /// Returns the snapshots that are complete and intact in a depot.
@@ -57,7 +57,8 @@ impl Installation {
         }
         pause(CHECK_TIME).await;
         self.require_true_claims(&protected)?;
-        // A deletion need not be reported: replication may restore a manifest before any check finds it missing.
+        // Only corruption must be reported. A deleted manifest may go unreported, because replication may restore it
+        // before any check finds it missing.
         if is_corrupt && self.checker.events().get(REPORTED).copied() == reports {
             return Err(InvariantViolation::new("damage is announced", format!("snapshot {sequence}")));
         }
@@ -67,7 +68,7 @@ impl Installation {
         self.wait_for_repair(&protected).await
     }
 
-    /// Corrupts or deletes one file of a snapshot. Returns true if the file was corrupted.
+    /// Corrupts or deletes one file of a snapshot. Returns true if the file was corrupted rather than deleted.
     fn damage_file(&self, region: Region, sequence: u64, kind: u64) -> Result<bool, InvariantViolation> {
         let Some((_, host)) = self.depots().find(|(its, _)| *its == region) else { return Ok(false) };
         self.checker.note_damaged(host.id);
@@ -93,7 +94,8 @@ impl Installation {
             .unwrap_or_default()
     }
 
-    /// Checks that every protected snapshot has its copies on disk, and that a snapshot with none is listed as damaged.
+    /// Checks that every snapshot listed as protected has its required copies on disk, and that a snapshot with no
+    /// intact copy is listed as damaged.
     fn require_true_claims(&self, once_protected: &[u64]) -> Result<(), InvariantViolation> {
         self.log.check_violation()?;
         let stored: Vec<u64> = self.depots().flat_map(|(_, host)| restorable(&host.depot())).collect();

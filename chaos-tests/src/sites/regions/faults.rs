@@ -12,13 +12,13 @@ use crate::invariants::InvariantViolation;
 
 /// Wall-clock errors: seven minutes, three hours and a month.
 const SKEWS_S: [i64; 6] = [420, -420, 10_800, -10_800, 2_592_000, -2_592_000];
-/// Ten years.
+/// Wall-clock errors of ten years in either direction.
 const LARGE_SKEWS_S: [i64; 2] = [315_576_000, -315_576_000];
 /// The time within which a cluster that has lost one region must protect a new snapshot.
 const FAILOVER_TIME: Duration = Duration::from_mins(10);
 
 impl Installation {
-    /// Injects one or two faults, may move the source while they last, and then ends them.
+    /// Injects one or two faults and later ends them. The source may be moved to the other agent in between.
     pub(super) async fn outage(&mut self) -> Result<(), InvariantViolation> {
         if self.rng.in_a_thousand(400) {
             let errors = if self.plan.has_retention { &LARGE_SKEWS_S[..] } else { &SKEWS_S };

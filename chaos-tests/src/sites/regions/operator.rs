@@ -33,7 +33,7 @@ use crate::invariants::InvariantViolation;
 
 const SESSION: ClientSession = ClientSession([7; 16]);
 
-/// The source's current agent, its moves and its newest snapshot.
+/// The source's current agent, the state of the source's moves between agents, and the source's newest snapshot.
 pub(super) struct Assignment {
     pub(super) agent: AgentId,
     pub(super) moves: MoveRow,
@@ -86,7 +86,8 @@ impl Installation {
     }
 
     fn places(&self) -> Option<Vec<Command>> {
-        // Replication can't wait for a rate limit on the simulation's only thread.
+        // Disable the repair rate limit, because throttled replication would sleep and block the simulation's only
+        // thread.
         let settings = Settings { is_automatic: true, repair_delay_s: self.plan.repair_delay_s, repair_bytes_per_s: 0 };
         let mut commands: Vec<Command> =
             vec![EnableFeatures { level: FeatureLevel::DAMAGE }.into(), SetFailover { settings }.into()];
@@ -161,13 +162,14 @@ impl Installation {
         Some(())
     }
 
-    /// Reads the source's assignment from the leader, through an agent's host.
+    /// Asks the leader which agent owns the source. The request is sent from the host of `agent`.
     fn assignment(&self, agent: &Agent) -> Option<Assignment> {
         let read = async |it: &super::cluster::Services| it.engine.read(Assignment::read).await.ok()?.ok()?.map(Ok);
         agent.is_up().then(|| self.cluster.call(agent.region, read).ok()).flatten()
     }
 
-    /// Fences the source's agent from the other agent's host, if that host can reach a leader.
+    /// Starts moving the source to the other agent by fencing the current agent. The command is sent from the new
+    /// agent's host, so nothing happens unless that host can reach a leader.
     pub(super) fn begin_move(&mut self) {
         let found = self.agents.iter().find_map(|agent| {
             let from = self.assignment(agent)?.agent;

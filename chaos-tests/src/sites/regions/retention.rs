@@ -1,6 +1,6 @@
 //! Simulates retention: the leader's retention passes, an operator who places holds and undoes deletions, slow
-//! restores, and depots that are killed at any disk operation. It tracks independently which snapshots must stay
-//! restorable.
+//! restores, and depots that are killed at any disk operation. The simulation keeps its own record of which snapshots
+//! must stay restorable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
@@ -34,7 +34,8 @@ const STEP: Duration = Duration::from_secs(10);
 /// The operator's actions that are still in effect.
 #[derive(Default)]
 pub(super) struct Operations {
-    /// The snapshots under an acknowledged hold, by the hold's id.
+    /// The sequence number of each held snapshot, by hold id. Includes only the holds that the cluster has
+    /// acknowledged.
     held: BTreeMap<u32, u64>,
     restores: Vec<Restore>,
     /// The depots that will be killed at an upcoming disk operation.
@@ -47,7 +48,7 @@ struct Restore {
     region: Region,
     sequence: u64,
     ends: Duration,
-    /// The depot's server. The restore is aborted if that process stops.
+    /// The depot server that the restore reads from. The restore is aborted if the depot's process stops.
     server: Weak<Server>,
     _reading: ReadGuard,
 }
@@ -72,7 +73,8 @@ impl Installation {
         self.cluster.inspect(|member| retention::tombstones(member.machine().rows(), SOURCE).ok()).flatten()
     }
 
-    /// Sleeps for `duration`. In a run with retention, the operator and the leader keep working meanwhile.
+    /// Sleeps for `duration`. If the simulation plan enables retention, the operator's actions and the leader's
+    /// retention passes continue meanwhile.
     pub(super) async fn wait(&mut self, duration: Duration) -> Result<(), InvariantViolation> {
         if !self.plan.has_retention {
             pause(duration).await;
@@ -129,7 +131,8 @@ impl Installation {
         released.and_then(|((id, _), reason)| self.submit(from, change(Change::ReleaseHold { id, reason })));
     }
 
-    /// Resumes paused deletions, like an operator who does not check the clock first.
+    /// Resumes retention if it has paused deletions, like a careless operator who does not first check that the clock
+    /// is right.
     fn resume(&mut self, from: Region) {
         let pause = self.cluster.inspect(|member| {
             let (rows, stamp) = (member.machine().rows(), member.machine().stamp());
@@ -167,7 +170,8 @@ impl Installation {
             self.start_depot(region)?;
         }
         let tombstones = self.tombstones().unwrap_or_default();
-        // A lagging member may see a held snapshot as forgotten, but a held snapshot is never collected.
+        // Check only that no held snapshot is collected (deleted). A lagging member may legitimately still show a held
+        // snapshot as forgotten (in the trash).
         if let Some(held) = self.operations.held.values().find(|held| tombstones.collected.contains(**held)) {
             return Err(InvariantViolation::new("a hold beats every rule", format!("snapshot {held} was collected")));
         }
@@ -198,7 +202,8 @@ impl Installation {
         Ok(())
     }
 
-    /// Checks that the catalogue lacks exactly the snapshots that are eligible for pruning.
+    /// Checks that the snapshots missing from the coordinator's catalogue are exactly the deleted snapshots whose
+    /// entries may be pruned.
     pub(super) fn check_pruning(&self, listed: &Sequences) -> Result<(), InvariantViolation> {
         let absent = Sequences::range(1, listed.last().unwrap_or_default()).without(listed);
         let prunable = self.tombstones().unwrap_or_default().prunable();
@@ -212,7 +217,8 @@ impl Installation {
         Ok(())
     }
 
-    /// Checks that the depots have deleted the packs and prunable manifests of the `collected` snapshots.
+    /// Checks that the depots have deleted the packs of the `collected` snapshots, and each of those snapshots'
+    /// manifests that may be pruned.
     pub(super) fn has_freed(&self, collected: &Sequences) -> Result<(), String> {
         let prunable = Tombstones { collected: collected.clone(), ..Tombstones::default() }.prunable();
         for (region, host) in self.depots() {

@@ -23,9 +23,9 @@ const ANY_KEY: [u8; 32] = [1; 32];
 const COPIES: u8 = 2;
 /// Number of set-up commands.
 const SETUP_COMMANDS: u64 = 13;
-/// The set-up step that adds the permanent operator.
+/// The index of the set-up command that adds the first operator, who is never removed.
 const FIRST_OPERATOR: u64 = 5;
-/// Number of commands in each round after the set-up.
+/// The number of commands in the cycle that the administrator repeats after the set-up.
 const ROUND: u64 = 8;
 
 /// The administrator, with the number of commands that it has completed.
@@ -50,7 +50,8 @@ impl Actor for Administrator {
         outcome: &Outcome,
     ) -> Result<(), InvariantViolation> {
         match (command, outcome) {
-            // A denied identity gets no certificate.
+            // The administrator requests certificates only for an identity that it has denied, so the request must be
+            // rejected.
             (Command::IssueCertificate(_), Outcome::Rejected(Refusal::Denied))
             | (Command::FenceUpload(_), Outcome::Rejected(Refusal::Fenced(_))) => {}
             (Command::IssueCertificate(_), _) => return Err(unexpected(command, outcome)),
@@ -67,7 +68,8 @@ impl Actor for Administrator {
     }
 }
 
-/// Returns one set-up command. The permanent operator is added before any host enrols.
+/// Returns the set-up command with index `step`. The first operator, who is never removed, is added before any host
+/// enrols.
 fn install(step: u64, now_ms: u64) -> Option<Command> {
     if step == FIRST_OPERATOR {
         return Some(operator(0, BTreeSet::from([OperatorRole::Operator]))?.into());
@@ -85,8 +87,11 @@ fn operator(number: u64, roles: BTreeSet<OperatorRole>) -> Option<AddOperator> {
     })
 }
 
-/// Returns one command of a round, which creates a token; adds, promotes and removes an operator; changes the backup
-/// policy; denies a joiner of the previous round and requests a certificate for it; and fences the upload.
+/// Returns command `step` of the administrator's repeating round of commands.
+///
+/// Each round creates a join token; adds, promotes and removes an operator; and changes the backup policy. It then
+/// denies an agent identity from the previous round, requests a certificate for that identity, and fences the source's
+/// current upload.
 fn routine_command(round: u64, step: u64, checks: &ActorChecks, now_ms: u64) -> Option<Command> {
     let AddOperator { name, subject, roles } = operator(round + 1, BTreeSet::from([OperatorRole::Auditor]))?;
     let denied = joiner_identity(1, round)?.subject;
@@ -105,7 +110,7 @@ fn routine_command(round: u64, step: u64, checks: &ActorChecks, now_ms: u64) -> 
     })
 }
 
-/// Returns the token id of a round. Rounds start at 1.
+/// Returns the id of the join token that the administrator creates in `round`. Rounds start at 1.
 pub(super) fn token(round: u64) -> TokenId {
     TokenId((round | 1 << 63).to_be_bytes())
 }

@@ -10,7 +10,8 @@ use super::{Actor, SharedState, unexpected};
 use crate::installation::{agent, id, spend};
 use crate::invariants::{ActorChecks, InvariantViolation};
 
-/// One of two actors that know the same token secrets.
+/// An actor that tries to enrol with each join token. Two joiners know the same token secrets and compete for each
+/// token.
 pub(super) struct Joiner {
     number: u8,
     tried: u64,

@@ -1,8 +1,9 @@
 //! An actor that commits snapshots of the source, with their packs and the depots' receipts.
 //!
 //! There are two writers, unaware of each other. The first performs scheduled runs and registers the receipts before it
-//! commits the head. The second is the same agent on an abandoned machine: it uploads occasionally without a run, and
-//! commits the head before the receipts. Opening an upload fences the other writer.
+//! commits the head. The second models a copy of the same agent that was left running on an abandoned machine: it
+//! uploads occasionally without a run, and commits the head before the receipts. When either writer opens an upload,
+//! the other writer's upload is fenced.
 
 use strongroom_coordinator::state::base::bytes::Signature;
 use strongroom_coordinator::state::catalog::heads::SnapshotFacts;
@@ -21,9 +22,9 @@ use super::{Actor, Chain, SharedState, unexpected};
 use crate::installation::{AGENT, DEPOTS, SOURCE, id};
 use crate::invariants::{ActorChecks, InvariantViolation};
 
-/// Maximum number of packs that a head needs.
+/// The maximum number of packs that one simulated snapshot refers to.
 const PACKS_MAX: usize = 4;
-/// Number of idle polls between the second writer's uploads.
+/// How many times the second writer, which has no scheduled runs, stays idle when polled between two uploads.
 const IDLE_POLLS: u64 = 6;
 
 /// A writer's next step.
@@ -45,11 +46,12 @@ pub(super) struct Writer {
     round: u64,
     epoch: u64,
     seen: ScheduleSeen,
-    /// The number of heads that the writer has tried to commit.
+    /// The number of manifest heads that the writer has tried to commit.
     heads: u64,
-    /// The chain that results if the head in flight is committed.
+    /// The head and packs that the source will have if the pending `CommitSnapshot` command succeeds.
     draft: Chain,
-    /// The newest epoch reported to any client when that head was first sent.
+    /// The newest upload epoch that had been reported to any client when the pending `CommitSnapshot` command was first
+    /// sent.
     newest: u64,
 }
 
@@ -87,7 +89,7 @@ impl Writer {
         Some(RegisterReceipt { depot, source: SOURCE, epoch: self.epoch, root, packs: vec![pack], signature })
     }
 
-    /// Builds the next head on the known chain, adding one pack.
+    /// Builds the command that commits a successor to the newest acknowledged snapshot. The new snapshot adds one pack.
     fn commit(&mut self, shared: &SharedState, newest: u64) -> CommitSnapshot {
         self.heads += 1;
         let (pack, snapshot, before) = (self.pack(), self.snapshot(), &shared.chain);
@@ -155,7 +157,8 @@ impl Writer {
             }
             Outcome::Rejected(Refusal::Fenced(_)) if self.has_runs() => Ok(Stage::Finish(failed)),
             Outcome::Rejected(Refusal::Fenced(_)) => Ok(Stage::Close),
-            // Another head was committed, and its writer has not received the response yet.
+            // The other writer has committed a snapshot but not yet received the response, so the shared chain is out
+            // of date. Retry the commit.
             Outcome::Rejected(Refusal::ChainBroken) => Ok(Stage::Commit),
             _ => Err(InvariantViolation::new("staff", format!("{outcome:?} came of {snapshot:?}"))),
         }

@@ -8,7 +8,7 @@ use strongroom_chaos_tests::sites::regions::{Plan, run};
 
 use super::{COVERING_SEEDS, log_if_asked, seeds};
 
-/// The events that a large range of seeds must cover.
+/// The events that must each occur at least once when a large range of seeds is simulated.
 const EVENTS: [&str; 16] = [
     "lost region",
     "lost depot",
@@ -28,7 +28,7 @@ const EVENTS: [&str; 16] = [
     "lasting damage",
 ];
 
-/// The events that a large range of seeds with retention must cover.
+/// The events that must each occur at least once when a large range of seeds is simulated with retention enabled.
 const RETENTION_EVENTS: [&str; 10] = [
     "gap after a retained snapshot",
     "collected snapshot",

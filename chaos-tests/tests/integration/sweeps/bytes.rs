@@ -66,7 +66,7 @@ fn no_damaged_byte_yields_a_wrong_record() {
     assert!(outcomes.of("detected") > outcomes.of("harmless"));
 }
 
-/// Builds an installation with two snapshots of a few rows, the second with deltas.
+/// Builds an installation with two snapshots of a small database. The second snapshot stores leaves as deltas.
 fn small() -> Installation {
     let installation = Installation::new(12);
     let world = installation.start(1);

@@ -10,13 +10,14 @@ use strongroom_testkit::sweep::{Outcomes, sample, side_by_side};
 
 use crate::sweeps::read_back::{Contents, read_all, rescue};
 
-/// Each fault, and what happens to unsynced writes if a crash follows it.
+/// The disk faults to inject. The second element says what happens to unsynced writes in the crash after the fault, or
+/// is `None` if no crash follows.
 const FAILURE_MODES: [(Fault, Option<Unsynced>); 8] = [
     (Fault::Eio, None),
     (Fault::NoSpace, None),
     (Fault::TornWrite, None),
     (Fault::TornWrite, Some(Unsynced::BySeed)),
-    // The kernel may have dropped what it could not write.
+    // After a failed fsync, the kernel may have dropped the pages that it could not write.
     (Fault::SyncFails, Some(Unsynced::Lost)),
     (Fault::Kill, Some(Unsynced::Lost)),
     (Fault::Kill, Some(Unsynced::Kept)),
@@ -29,7 +30,7 @@ enum Volume {
     Host,
 }
 
-/// One fault in one run.
+/// One fault to inject into a backup: the volume, the index of the disk operation, and an index into `FAILURE_MODES`.
 #[derive(Clone, Copy, Debug)]
 struct Point {
     volume: Volume,
@@ -79,8 +80,8 @@ impl Scenario {
         of(Volume::Depot, self.depot_operations).chain(of(Volume::Host, self.host_operations)).collect()
     }
 
-    /// Checks that the old and the acknowledged snapshots are intact, and that any other snapshot matches an attempted
-    /// backup.
+    /// Checks that the scenario's initial snapshots and all snapshots acknowledged since are intact. Any other snapshot
+    /// must have the contents of a backup that was attempted.
     fn check(&self, world: &World, acknowledged: &BTreeMap<SnapshotId, usize>, days: usize) {
         let rescued = rescue(&handle(&world.depot), &self.installation.keys()).unwrap();
         for (id, contents) in &self.truth {
@@ -122,7 +123,8 @@ fn run_with_fault(world: &World, point: Point, seed: usize) -> (Option<SnapshotI
     };
     let outcome = world.backup(&depot, &host);
     if let Some(unsynced) = unsynced {
-        // Even seeds model one machine. Odd seeds model two, so only the failed volume loses unsynced writes.
+        // Even seeds put the depot and host volumes on one machine, so both crash. Odd seeds put them on separate
+        // machines, so only the failed volume loses unsynced writes.
         let all = seed.is_multiple_of(2);
         if all || matches!(point.volume, Volume::Depot) {
             world.depot.crash_with(unsynced);

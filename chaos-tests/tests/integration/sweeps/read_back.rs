@@ -17,17 +17,18 @@ use strongroom_platform::keys::KeyFile;
 use strongroom_platform::rng::SystemEntropy;
 use strongroom_testkit::installation::{Installation, KEY_FILE, handle, volume};
 
-/// Size of the cache of decrypted frames. It is too small to hold all of a depot's frames.
+/// The size of the cache of decrypted pack frames. The cache is too small to hold all of a depot's frames.
 const CACHE_BYTES: usize = 1 << 20;
 
-/// A snapshot's contents as comparable lines: records by class, and blobs by role.
+/// A snapshot's contents as text lines for comparison. Each record is labelled with its class, and each blob with its
+/// role.
 pub(crate) type Contents = Vec<String>;
 
 /// The snapshots read back from a depot.
 pub(crate) struct ReadBack {
-    /// Each snapshot with a verified head, with its contents or the read error.
+    /// The contents or the read error of each snapshot whose manifest head passed verification.
     pub(crate) snapshots: BTreeMap<SnapshotId, Result<Contents, String>>,
-    /// The number of problems found in the heads and their chain.
+    /// The number of problems found in the manifest heads and in the hash links between them.
     pub(crate) findings: usize,
 }
 

@@ -1,10 +1,11 @@
-//! Injects a fault at every step of a member replacement, and checks that a divergent member is detected.
+//! Injects a fault at every step of a member replacement, and checks that a member whose state differs from the
+//! majority's is detected.
 
 use strongroom_chaos_tests::world::{MS, Plan, Step, World};
 use strongroom_platform::disk::Fault;
 use strongroom_testkit::sweep::{Outcomes, sample, side_by_side};
 
-/// The seed of the swept run.
+/// The seed of the simulation run that is repeated with a fault at each disk operation.
 const SEED: u64 = 0;
 /// The host whose member is replaced.
 const REPLACED: usize = 2;
@@ -13,7 +14,8 @@ fn plan() -> Plan {
     Plan::calm(SEED, 9_000 * MS)
 }
 
-/// Labels the target of a fault: the leader at the start of the change, a follower, or the new member's host.
+/// Labels the target of a fault: the leader at the start of the membership change, a follower, or the new member's
+/// host.
 fn target(step: &Step) -> &'static str {
     match step.host {
         REPLACED => "at the newcomer",
@@ -22,7 +24,8 @@ fn target(step: &Step) -> &'static str {
     }
 }
 
-/// Injects a fault at each disk operation to which it applies.
+/// Repeats a member replacement, each time injecting `fault` at a different disk operation that this kind of fault can
+/// affect.
 fn sweep(name: &str, fault: Fault) {
     let steps = World::new(plan()).steps_of_replacement(REPLACED).unwrap();
     let steps = sample(steps.into_iter().filter(|step| fault.strikes(step.op)), 7);

@@ -29,7 +29,8 @@ const FAULTS: [Fault; 5] = [Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault:
 /// A memory limit so low that any sort spills to disk.
 const MEMORY: SpillMemory = SpillMemory { buffer_bytes: 2 << 10, kept_bytes: 0 };
 
-/// A profile that masks keys, which forces the verification of the restored data to sort its records.
+/// A profile that masks primary key columns. Masking changes the order of the keys, so verifying the restored data
+/// requires a sort.
 const MASKING: &str = "name = 'own'\nproduct = 'Own'\n[classes.device]\npersonal = ['id', 'name']";
 
 /// Builds an installation with one snapshot, whose classes are far larger than the restore's memory limit.
@@ -73,7 +74,8 @@ fn attempt(
     })
 }
 
-/// Returns whether the target is the old or the new database, and panics if it is neither.
+/// Returns whether `target` is the database from before the restore or the restored database, and panics if it is
+/// neither.
 fn state(target: &Path) -> &'static str {
     let database = rusqlite::Connection::open(target).unwrap();
     let count = |sql: &str| database.query_row(sql, [], |row| row.get::<_, i64>(0));

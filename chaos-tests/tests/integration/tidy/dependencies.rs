@@ -16,7 +16,8 @@ use thiserror::Error;
 
 use super::source::{Finding, SourceFile};
 
-/// The packages by rank, lowest first. A package must be listed here, and must depend only on lower ranks.
+/// The workspace's packages grouped into layers (ranks), lowest first. Every package must be listed here, and may
+/// depend only on packages of a lower rank.
 const RANKS: &[&[&str]] = &[
     &["strongroom-core", "strongroom-commit"],
     &[
@@ -55,10 +56,12 @@ const TESTKIT: &str = "strongroom-testkit";
 const IMPURE_PACKAGES: &[&str] =
     &["tokio", "async-std", "mio", "socket2", "hyper", "quinn", "rustls", "getrandom", "rand", "rustix"];
 
-/// The parts of the standard library that access the operating system. `clippy.toml` also bans reading its clocks.
+/// The parts of the standard library that access the operating system. `clippy.toml` also bans reading the system
+/// clocks.
 const IMPURE_STD_ITEMS: &[&str] = &["std::net", "std::fs", "std::env", "std::process", "SystemTime", "Instant"];
 
-/// A dependency of any kind, from one package to another. In the result of `features`, `to` is a feature of `from`.
+/// A dependency of any kind from package `from` on package `to`. The function `features` reuses this type, with `to`
+/// naming an enabled feature of `from`.
 #[derive(Debug)]
 pub(crate) struct Edge {
     from: String,
@@ -121,7 +124,8 @@ pub(crate) fn mutated(features: &[Edge]) -> Vec<Finding> {
     found.map(|edge| Finding { place: edge.from.clone(), remedy: remedy.to_owned() }).collect()
 }
 
-/// Finds dependencies on a package of the same or a higher rank, and dependencies that involve an unranked package.
+/// Finds dependencies on a package in the same or a higher layer of `RANKS`, and dependencies that involve a package
+/// missing from `RANKS`.
 pub(crate) fn rank_violations(edges: &[Edge]) -> Vec<Finding> {
     let is_wrong = |edge: &&Edge| match (rank(&edge.from), rank(&edge.to)) {
         (Some(from), Some(to)) => to >= from,
@@ -131,8 +135,8 @@ pub(crate) fn rank_violations(edges: &[Edge]) -> Vec<Finding> {
     edges.iter().filter(is_wrong).map(|edge| Finding { place: edge.from.clone(), remedy: remedy(edge) }).collect()
 }
 
-/// Finds libraries under `crates/` that depend on `node` or on a role (agent, depot or coordinator). Also finds roles
-/// that depend on `strongroom-operations` or on a package of higher rank.
+/// Finds libraries under `crates/` that depend on `node` or on a daemon package (agent, depot or coordinator). Also
+/// finds daemon packages that depend on `strongroom-operations` or on a package higher in `RANKS`.
 pub(crate) fn role_violations(edges: &[Edge], manifests: &[SourceFile]) -> Vec<Finding> {
     let is_role = |name: &str| rank(name) == rank("strongroom-agent");
     let is_library = |name: &str| {
@@ -175,7 +179,7 @@ fn edges(metadata: &Value) -> Vec<Edge> {
     let name = |value: &Value| value.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
     let mut edges = Vec::new();
     for package in list(metadata, "packages") {
-        // Only a dependency on a package of this workspace has a path and no source.
+        // In `cargo metadata` output, only dependencies on workspace packages have a `path` and no `source`.
         for dependency in list(&package, "dependencies").iter().filter(|value| value.get("path").is_some()) {
             let is_dev = dependency.get("kind").is_some_and(|kind| kind == "dev");
             if !(is_dev && name(dependency) == TESTKIT) {
@@ -196,8 +200,8 @@ fn cargo(arguments: &[&str]) -> Result<String, CargoError> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Finds imports of the `raft` crate outside the coordinator's wrapper module, whose types enforce the order in which
-/// that crate must be called.
+/// Finds imports of the `raft` crate outside the coordinator's wrapper module. All code must go through the wrapper,
+/// because its types enforce the order of calls that `raft` requires.
 pub(crate) fn raft_outside_the_wrapper(files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for file in files.iter().filter(|file| !file.path.starts_with("coordinator/src/raft")) {

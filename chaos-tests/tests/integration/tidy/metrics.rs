@@ -54,7 +54,8 @@ pub(crate) fn alerts_without_help(texts: &[&SourceFile]) -> Vec<Finding> {
     findings
 }
 
-/// The metrics that a file exports: its string literals that start with `strongroom_`, if it is in a `health` module.
+/// Returns the names of the metrics that a file exports, taken to be the string literals that start with `strongroom_`.
+/// Only files in a `health` module export metrics.
 fn printed(file: &SourceFile) -> impl Iterator<Item = &str> {
     let lines = file.production_lines().filter(|_| file.path.contains("/health"));
     let literals = lines.flat_map(|(_, line)| line.split('"').skip(1).step_by(2));

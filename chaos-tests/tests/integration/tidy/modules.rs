@@ -8,7 +8,8 @@ fn first_word(path: &str) -> &str {
     path.trim_start().split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default()
 }
 
-/// The segment that follows `prefix` in each path in `code`, including the paths in a `{…}` import list.
+/// Returns the path segment that follows `prefix` in each Rust path in `code`, including the paths in a `{…}` import
+/// list.
 fn imported<'a>(code: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
     let starts = code.match_indices(prefix).filter(|(at, _)| !code[..*at].ends_with(':'));
     starts.map(|(at, _)| &code[at + prefix.len()..]).flat_map(|path| match path.strip_prefix('{') {
@@ -17,7 +18,7 @@ fn imported<'a>(code: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str>
     })
 }
 
-/// The modules of a directory below `src/`, in the order of their declarations, and which of them each one imports.
+/// The modules of a directory below `src/` in declaration order, and the sibling modules that each module imports.
 struct Modules<'a> {
     order: Vec<&'a str>,
     imports: BTreeMap<&'a str, BTreeSet<&'a str>>,
@@ -71,7 +72,7 @@ pub(crate) fn cycles(files: &[SourceFile], directory: &str, members_max: usize) 
     found.map(|module| Finding { place: format!("{directory}/{module}"), remedy: remedy.to_owned() }).collect()
 }
 
-/// The modules in a directory that import one which is declared after them.
+/// Finds modules in `directory` that import a sibling module declared later than the importing module.
 pub(crate) fn upward_imports(files: &[SourceFile], directory: &str) -> Vec<Finding> {
     let Modules { order, imports } = Modules::of(files, directory);
     assert!(!imports.is_empty(), "{directory} has no modules");
@@ -86,10 +87,10 @@ pub(crate) fn upward_imports(files: &[SourceFile], directory: &str) -> Vec<Findi
         .collect()
 }
 
-/// Finds lines that branch on the kind of host, which means that they contain one of the strings in `tests`. The `node`
-/// and `client` packages and the code that connects to an installation are exempt.
+/// Finds lines that branch on the kind of host, by searching for the conditions in `tests`, such as `is_cluster()`. The
+/// `node` and `client` packages and the code that connects to an installation are exempt.
 pub(crate) fn host_branches(files: &[SourceFile], tests: &[&str]) -> Vec<Finding> {
-    // Raft has an unrelated `is_cluster()`.
+    // The Raft module is exempt because its `is_cluster()` has nothing to do with the kind of host.
     const ALLOWED: [&str; 5] = [
         "coordinator/src/raft/",
         "node/",

@@ -5,11 +5,13 @@ use super::source::{Finding, SourceFile, numbered};
 
 pub(crate) const TABLE: &str = "cli/tests/README.md";
 
-/// Finds tests in the table that are slow or don't exist in `cli/tests/cli`.
+/// Finds tests that `table` names but the default test run omits, because they are marked slow or don't exist in
+/// `cli/tests/cli`.
 pub(crate) fn outside_the_gate(table: &SourceFile, rust: &[SourceFile]) -> Vec<Finding> {
     let is_in_gate = |modules: &str, name: &str| {
         let path = format!("cli/tests/cli/{}.rs", modules.replace("::", "/"));
-        // A test in an inline `mod slow` is indented, so it does not match.
+        // A test in an inline `mod slow` is indented, so this pattern skips it and the test counts as missing from the
+        // default run.
         let exists = |file: &SourceFile| file.path == path && file.text.contains(&format!("#[test]\nfn {name}()"));
         !name.starts_with("slow_") && !modules.ends_with("slow") && rust.iter().any(exists)
     };

@@ -90,7 +90,7 @@ pub(crate) fn packages_without_workspace_lints(manifests: &[SourceFile]) -> Vec<
     bare.map(|file| file.finding(0, "add `[lints]` with `workspace = true`")).collect()
 }
 
-/// Finds code that sleeps, tests that poll without the wait helper, and ignored tests.
+/// Finds code that sleeps, tests that poll without the helper in `WAIT_HELPER`, and ignored tests.
 pub(crate) fn sleeping_or_ignored_tests(files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = Vec::new();
     let (ignore, sleep) = (concat!("#[", "ignore"), concat!("sleep", "("));

@@ -77,7 +77,7 @@ pub(crate) struct Tree {
 }
 
 impl Tree {
-    /// Reads the tree that this test was built from.
+    /// Reads the source tree that this test was built from.
     pub(crate) fn load() -> io::Result<Self> {
         let package = Path::new(env!("CARGO_MANIFEST_DIR"));
         let mut tree = Self { root: package.parent().unwrap_or(package).to_path_buf(), ..Self::default() };

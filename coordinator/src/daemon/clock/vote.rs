@@ -1,8 +1,8 @@
 //! Majority vote on the wall time.
 //!
 //! A time is accepted if the clocks of a majority of voters agree on it to within a minute. Any two majorities overlap,
-//! so there is at most one such time. The quorum is the same as for elections, because an attacker with a majority's
-//! keys can do worse than set a clock.
+//! so there is at most one such time. A simple majority is enough, as in Raft elections: an attacker who has the keys
+//! of a majority can already do more harm than setting a clock.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub(super) struct Reading {
 }
 
 impl Reading {
-    /// Extrapolates the reading to `now` by the monotonic clock.
+    /// Returns the wall time at `now`: this reading plus the monotonic time that has passed since it was taken.
     pub(super) fn on(self, now: MonotonicTime) -> WallTime {
         let passed = i64::try_from(now.since(self.at).as_micros()).unwrap_or(i64::MAX);
         WallTime(self.wall.0.saturating_add(passed))
@@ -27,20 +27,20 @@ impl Reading {
 /// The times that a peer reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PeerTime {
-    /// The peer's machine time.
+    /// The uncorrected wall clock of the peer's machine.
     pub(super) machine: Reading,
     /// The peer's corrected time.
     pub(super) member: Reading,
 }
 
-/// The result of a vote on a machine's clock.
+/// The result of comparing a machine's wall clock with the clocks of a majority of voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum VoteResult {
     /// The clock is right.
     Right,
     /// The clock is wrong. Contains the majority's time.
     Wrong(WallTime),
-    /// There is no majority.
+    /// No majority of voters agrees on the time.
     None,
 }
 
@@ -49,8 +49,8 @@ pub(super) const fn distance(one: WallTime, other: WallTime) -> Duration {
     Duration::from_micros(one.0.abs_diff(other.0))
 }
 
-/// Checks a machine's clock against the voters' clocks. `own` is this machine's time if its member is a voter, so that
-/// it counts in the vote.
+/// Checks the wall time `machine` against the voters' clocks. `own` is the local member's vote: this machine's time, or
+/// `None` if the member is not a voter.
 pub(super) fn check_clock(
     voters: usize,
     own: Option<WallTime>,

@@ -1,8 +1,9 @@
 //! Polls the other voters for their time.
 //!
-//! Polls run at startup, soon after a jump, and periodically (more often while this machine's clock is wrong). This is
-//! the only request that accepts a peer certificate that is expired or not yet valid, because the local clock can't be
-//! trusted to check the dates. The chain, the name and the deny-list are checked as usual.
+//! Polls run at startup, soon after the machine's clock jumps, and periodically (more often while this machine's clock
+//! is wrong). The poll is the only request that accepts a peer certificate that is expired or not yet valid, because
+//! the local clock can't be trusted to check the dates. The certificate chain, the peer's name and the deny-list are
+//! checked as usual.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,11 +23,11 @@ use crate::server::{Engine, EngineError};
 
 /// Interval between checks for a clock jump.
 const JUMP_CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// Poll interval after a vote without a majority.
+/// The interval between polls of the peers' clocks while no majority agrees on the time.
 const POLL_INTERVAL_UNDECIDED: Duration = Duration::from_secs(1);
-/// Poll interval while this machine's clock is wrong.
+/// The interval between polls of the peers' clocks while the majority disagrees with this machine's clock.
 const POLL_INTERVAL_WRONG: Duration = Duration::from_secs(15);
-/// Poll interval while this machine's clock is right.
+/// The interval between polls of the peers' clocks while the majority agrees with this machine's clock.
 const POLL_INTERVAL_RIGHT: Duration = Duration::from_mins(10);
 /// Timeout for one peer's response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -64,7 +65,7 @@ impl ClockWatch {
             .await?;
         let known = self.links.known();
         if voters.is_empty() {
-            // The member has no Raft configuration yet, but knows its peers' addresses.
+            // The member has no Raft configuration yet, so treat every peer with a known address as a voter.
             voters = known.iter().map(|(member, _)| *member).collect();
         }
         let mut asked = JoinSet::new();
@@ -99,8 +100,8 @@ async fn read(member: MemberId, address: &str, tls: Arc<ClientConfig>, own: &Mem
     peer_time(asked, own.monotonic(), &reply)
 }
 
-/// Timestamps a reply with `now`, or drops it as stale if it took too long. A suspended process can find an old reply
-/// when it resumes, without any timeout having fired.
+/// Timestamps a peer's clock reply with `now`, or returns `None` if the reply took too long and is stale. The request
+/// timeout is not enough: a suspended process can find an old reply when it resumes, without the timeout having fired.
 fn peer_time(asked: MonotonicTime, now: MonotonicTime, reply: &ReadClockReply) -> Option<PeerTime> {
     let reading = |wall_us| Reading { at: now, wall: WallTime(wall_us) };
     let peer_time = PeerTime { machine: reading(reply.machine_us), member: reading(reply.member_us) };

@@ -21,7 +21,8 @@ pub(super) struct Host {
     liveness: Liveness,
 }
 
-/// Returns the depots and agents that should be running, up to a page of each. Empty unless the member is the leader.
+/// Returns the depots and agents that should be running, limited to one page of query results for each kind. Returns an
+/// empty list unless the member is the leader.
 pub(super) fn hosts(member: &Member, detectors: &HostLiveness) -> Vec<Host> {
     if member.standing().role != Role::Leader {
         return Vec::new();

@@ -30,30 +30,31 @@ pub(super) struct MetricInputs {
     pub(super) queued: usize,
     /// Number of open connections.
     pub(super) connections: usize,
-    /// Proposal counts by command family and result.
+    /// The number of Raft proposals, by family of commands and by result.
     pub(super) proposals: BTreeMap<(&'static str, &'static str), u64>,
     /// Latency of proposals that were committed and applied.
     pub(super) commits: Histogram,
-    /// Latency of log syncs.
+    /// The latency of Raft log fsyncs.
     pub(super) syncs: Histogram,
     /// Number of leader changes.
     pub(super) leader_changes: u64,
-    /// Number of state snapshots sent, by member and result.
+    /// The number of Raft snapshots sent, by recipient and result.
     pub(super) snapshots: BTreeMap<(MemberId, &'static str), u64>,
     /// Whether the deny-list is unavailable, so that all connections are rejected.
     pub(super) is_closed: bool,
-    /// Whether contact with the leader is lost, so that only members may connect.
+    /// Whether this member has lost contact with the leader, and therefore accepts connections only from other members.
     pub(super) is_cut_off: bool,
     /// Per-source metrics.
     pub(super) sources: Vec<SourceMetrics>,
-    /// Seconds since the state was flushed.
+    /// Seconds since the applied state was last flushed to the state store.
     pub(super) flush_age_s: u64,
     /// The scheduler's current plan, while this member is the leader.
     pub(super) outlook: Arc<Outlook>,
 }
 
 impl Metrics {
-    /// Collects the metrics of a member and adds the other inputs.
+    /// Builds the metrics from the member's own state and from `inputs`, which were collected outside the member's
+    /// thread.
     pub(super) fn of(member: &Member, inputs: &MetricInputs) -> Self {
         let mut reading = Self::default();
         reading.put_member(member);
@@ -117,8 +118,8 @@ impl Metrics {
         of("strongroom_raft_peer_needs_snapshot", snapshot, |peer, _| u64::from(peer.needs_snapshot));
     }
 
-    /// Adds the remaining lifetime of this member's issuer, if it has one. An expired issuer is reported as 0, not
-    /// omitted.
+    /// Adds the metric for the remaining lifetime of this member's issuer certificate. The metric is 0 if the issuer
+    /// has expired, and is omitted only if the member has no issuer.
     pub(super) fn put_issuer(&mut self, left: Option<Duration>) {
         let name = "strongroom_coordinator_issuer_expires_seconds";
         if let Some(left) = left {
@@ -126,7 +127,8 @@ impl Metrics {
         }
     }
 
-    /// Adds the offset of this machine's clock, if it is monitored.
+    /// Adds the metric for how far this machine's clock is from the majority's time. `error` is `None` if the clock is
+    /// not monitored.
     pub(super) fn put_clock_error(&mut self, error: Option<Duration>) {
         if let Some(error) = error {
             let help = "Offset of this machine's clock from the majority of members.";
@@ -240,13 +242,14 @@ impl Metrics {
         self.0.put_of(name, help, labels, value);
     }
 
-    /// Returns the rendered page.
+    /// Returns the rendered metrics page.
     pub(super) fn into_page(self) -> Page {
         self.0
     }
 }
 
-/// Returns the metric name, help text and label of a state counter, or `None` if it is not exported.
+/// Returns the metric name, help text and label for one of the state machine's counters, or `None` if the counter is
+/// not exported.
 const fn counter_metric(counter: Counter) -> Option<(&'static str, &'static str, &'static str)> {
     let agents = "Agents that are not retired.";
     let depots = "Depots.";

@@ -17,38 +17,40 @@ use crate::state::catalog::retention::suspects;
 use crate::state::placement::snapshot_holders;
 use crate::state::{Rows, query};
 
-/// Maximum number of sources with per-source metrics. Any others appear only in the totals.
+/// Maximum number of sources with per-source metrics. Further sources count only towards the cluster-wide metrics.
 pub(super) const SOURCES_MAX: usize = 4_096;
 /// Maximum number of sources whose overdue time is reported. The most overdue come first.
 const OVERDUE_SOURCES_MAX: usize = 100;
 
-/// Number of sources looked up per inspection, which blocks the member's thread.
+/// The number of sources whose details are looked up in one call on the member's thread. Each call blocks that thread.
 pub(super) const LOOKUP_BATCH: usize = 256;
 
 /// The metrics of one source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SourceMetrics {
     pub(super) source: SourceId,
-    /// Empty if unknown.
+    /// The site of the source's agent. Empty if the site is unknown.
     pub(super) site: String,
     pub(super) region: String,
-    /// The runs counted by this process, if any.
+    /// The counts of this source's backup runs that this process has recorded, if any.
     pub(super) counts: Option<BackupCounts>,
     /// The snapshot time of the newest protected snapshot. Set only on the leader.
     pub(super) last_success: Option<WallTime>,
-    /// The overdue time in seconds. Set only on the leader.
+    /// The seconds by which the source exceeds its RPO. Set only on the leader.
     pub(super) debt_s: Option<u64>,
-    /// The reachable copies of the newest snapshot, and the copies that the policy requires. Set only on the leader.
+    /// The number of reachable copies of the newest snapshot, and the number that the backup policy requires. Set only
+    /// on the leader.
     pub(super) copies: Option<(u64, u64)>,
-    /// The suspect snapshots that are neither accepted nor repaired. Set only on the leader.
+    /// The number of snapshots that were flagged as suspect and have been neither accepted by an operator nor repaired.
+    /// Set only on the leader.
     pub(super) suspect_snapshots: Option<u64>,
     /// The journal's status. Set only on the leader. [`select_sources`] sets a placeholder if the source has a journal,
     /// and `add_details` fills in the real status.
     pub(super) journal: Option<JournalStatus>,
 }
 
-/// Seconds by which a source exceeds its RPO on the wall clock. The scheduler's own figure uses cluster time, which
-/// stops while the cluster is down.
+/// Seconds by which a source exceeds its RPO on the wall clock. This can be more than the scheduler's overdue time,
+/// because the scheduler uses cluster time, which stops while the cluster is down.
 fn wall_clock_debt_s(view: &SourceView, now: WallTime) -> Option<u64> {
     let newest = view
         .last_success
@@ -57,7 +59,8 @@ fn wall_clock_debt_s(view: &SourceView, now: WallTime) -> Option<u64> {
     age_s.checked_sub(view.terms.contract().snapshot_rpo_s()).filter(|debt_s| *debt_s > 0)
 }
 
-/// Returns the sources to report, overdue ones first, without their site and region.
+/// Returns the sources that get per-source metrics, overdue sources first. `add_details` fills in the site and region
+/// later.
 pub(super) fn select_sources(
     counts: &BTreeMap<SourceId, BackupCounts>,
     outlook: &Outlook,
@@ -98,7 +101,8 @@ pub(super) fn select_sources(
     in_debt.chain(others).map(of).collect()
 }
 
-/// Adds the site, region and other details from the state. Drops sources that no longer exist.
+/// Fills in each selected source's site, region and other details from the cluster's state. Drops sources that no
+/// longer exist.
 pub(super) fn add_details(rows: &Rows, selected: Vec<SourceMetrics>, now: Observation<'_>) -> Vec<SourceMetrics> {
     let depots = now.depots;
     let place = |it: SourceMetrics| {

@@ -1,4 +1,4 @@
-//! Measures the latency of log syncs.
+//! Measures the latency of Raft log fsyncs.
 //!
 //! A `Disk` wrapper times the syncs and changes no behaviour. Only the log's files are measured, because a commit waits
 //! for no other disk operation.
@@ -10,10 +10,10 @@ use strongroom_platform::disk::{DirEntry, Disk, DiskError, DiskFile, DiskLock, D
 
 use crate::server::engine::Histogram;
 
-/// The log's path within a member's data directory.
+/// The Raft log's path within a member's data directory.
 const LOG: &str = "log/";
 
-/// Latency of log syncs since the process started.
+/// Latency of Raft log fsyncs since the process started.
 #[derive(Clone, Default)]
 pub struct Syncs(Arc<Mutex<Histogram>>);
 
@@ -23,7 +23,7 @@ impl Syncs {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wraps `disk` so that its log syncs are measured.
+    /// Wraps `disk` so that the latency of each Raft log fsync is recorded in this histogram.
     pub fn over(&self, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>) -> Arc<dyn Disk> {
         Arc::new(Measured { disk, clock, syncs: self.clone() })
     }

@@ -26,14 +26,14 @@ use crate::daemon::{DaemonError, Machine, Settings, home};
 use crate::id::MemberId;
 use crate::server::engine::subject_of;
 
-/// The member whose directory was given.
+/// The member on this host whose directory was passed to `issuer renew`.
 struct LocalMember {
     store: IssuerStore,
     settings: Settings,
     subject: SubjectId,
 }
 
-/// One run of the command.
+/// The state of one invocation of `coordinator issuer renew`.
 struct Renewal<'a> {
     renewer: Renewer<'a>,
     tls: Arc<ClientConfig>,
@@ -41,7 +41,8 @@ struct Renewal<'a> {
     is_plan: bool,
 }
 
-/// Renews the issuers, and the root's certificate if it expires within 400 days. Returns the lines to print.
+/// Renews the members' issuer certificates. Also renews the root certificate if it expires within 400 days. Returns the
+/// lines to print.
 pub async fn renew(options: &Renew, machine: &Machine) -> Result<Vec<String>, DaemonError> {
     let path = &options.root_key;
     let root_pem = std::fs::read_to_string(path)
@@ -99,7 +100,7 @@ fn temporary_identity(renewer: &Renewer<'_>, machine: &Machine) -> Result<Arc<Cl
 }
 
 impl Renewal<'_> {
-    /// Returns the member list from the first endpoint that has one.
+    /// Asks each endpoint in turn for the cluster's members, and returns the first non-empty list.
     async fn members(&self, endpoints: &[String]) -> Result<Vec<IssuerHolder>, DaemonError> {
         let what = "give the address of a member, or its directory".to_owned();
         let mut last = DaemonError::Option { option: "--endpoint", what };
@@ -152,7 +153,7 @@ impl Renewal<'_> {
         }
     }
 
-    /// Writes a renewed root certificate into the root key file. If the write fails, the next run renews the
+    /// Writes a renewed root certificate into the root key file. If the write fails, the next `issuer renew` renews the
     /// certificate again.
     fn save_root(&self, path: &Path) -> Option<String> {
         let root = Some(&self.renewer.root).filter(|_| self.renewer.is_root_renewed)?;

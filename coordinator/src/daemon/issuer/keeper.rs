@@ -1,5 +1,6 @@
 //! Periodic issuer maintenance on a running member: loads a newly installed issuer, records the other members' issuers,
-//! renews all of them if this member holds the root key, and logs a warning before this member's issuer expires.
+//! renews every member's issuer if this member holds the root key, and logs a warning before this member's issuer
+//! expires.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,17 +15,18 @@ use crate::daemon::{DaemonError, Machine};
 use crate::id::MemberId;
 use crate::server::peers::Links;
 
-/// Maximum interval between passes. The interval starts at one second and doubles, because members often start
-/// together.
+/// The maximum interval between issuer maintenance passes. The interval starts at one second and doubles. The early
+/// passes are frequent because members often start together, so a peer may not be up for the first pass.
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
 const DAY: Duration = Duration::from_hours(24);
 
-/// Renews the certificates of a member that is not running, if they are due and its directory holds the root key.
+/// Renews a stopped member's issuer and root certificates, if they expire soon and the member's directory holds the
+/// root key.
 pub(crate) fn renew_stopped(home: &Home, machine: &Machine) -> Result<(), DaemonError> {
     Renewer::of_member(&IssuerStore::of(home.clone()), machine).map(drop)
 }
 
-/// Runs the maintenance loop for as long as the member runs.
+/// Periodically reloads, checks and renews the issuer certificates, for as long as the member runs.
 pub(crate) async fn maintain_issuers(store: IssuerStore, links: Arc<Links>, machine: Machine) {
     let (mut interval, mut expiry, mut failure) = (Duration::from_secs(1), Daily::default(), Daily::default());
     loop {
@@ -39,7 +41,7 @@ pub(crate) async fn maintain_issuers(store: IssuerStore, links: Arc<Links>, mach
                 tracing::debug!(%member, error = chain_of(&error), "failed to read or renew a member's issuer");
             }
         }
-        // The root key is not kept in memory between passes.
+        // Drop the renewer now, so that the root key is not in memory while the loop sleeps.
         drop(renewer);
         let left = store.certifier.as_ref().map(|certifier| certifier.validity().left(machine.clock.wall()));
         if let Some(left) = left.filter(|left| *left <= ISSUER_WARNING && expiry.is_due(machine.clock.monotonic())) {

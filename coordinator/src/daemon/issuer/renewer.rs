@@ -15,7 +15,8 @@ use zeroize::Zeroizing;
 use super::store::IssuerStore;
 use crate::daemon::{DaemonError, Machine, home};
 
-/// How long before its expiry a certificate is renewed. Renewal is due before any expiry warning is.
+/// How long before its expiry an issuer or root certificate is renewed. This is longer than the warning period, so
+/// renewal is due before any expiry warning appears.
 const RENEW_BEFORE: Duration = Duration::from_hours(400 * 24);
 /// Timeout for one member's response.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -25,7 +26,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) enum Selection {
     /// The issuers that expire soon.
     Due,
-    /// All issuers, with this lifetime.
+    /// All issuers. The value is the lifetime of the renewed certificates.
     All(Duration),
 }
 
@@ -50,8 +51,8 @@ impl<'a> Renewer<'a> {
         Ok(Self { root, is_root_renewed, selection, machine })
     }
 
-    /// Returns a renewer if the member's directory holds the root key, after renewing that member's certificates if
-    /// they are due.
+    /// If the member's directory holds the root key, renews any of the member's issuer and root certificates that
+    /// expire soon, and returns the renewer. Otherwise returns `None`.
     pub(super) fn of_member(store: &IssuerStore, machine: &'a Machine) -> Result<Option<Self>, DaemonError> {
         let Some(root_pem) = store.home.read_if_there(home::ROOT_KEY)?.map(Zeroizing::new) else { return Ok(None) };
         let renewer = Self::new(&root_pem, Selection::Due, machine)?;
@@ -65,7 +66,8 @@ impl<'a> Renewer<'a> {
         Ok(Some(renewer))
     }
 
-    /// The new certificates for a member; `None` if it needs none.
+    /// Returns a request that installs renewed certificates on the member that sent `report`, or `None` if the member
+    /// needs no renewal.
     pub(super) fn sign(&self, report: &IssuerReport) -> Result<Option<InstallIssuerRequest>, DaemonError> {
         let (now, root_end) = (self.machine.clock.wall(), self.root.validity().not_after());
         let mut request = InstallIssuerRequest::default();
@@ -93,7 +95,7 @@ impl<'a> Renewer<'a> {
     }
 }
 
-/// Requests a member's report.
+/// Asks a member for the details of its issuer and root certificates.
 pub(super) async fn report_of(channel: Channel) -> Result<IssuerReport, DaemonError> {
     answer(IssuersClient::new(channel).get_issuer(GetIssuerRequest {})).await
 }

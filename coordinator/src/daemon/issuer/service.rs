@@ -18,7 +18,8 @@ struct IssuerService {
     engine: Engine,
 }
 
-/// The service of a running member.
+/// Returns the gRPC routes through which a running member reports its issuer certificate and installs a renewed
+/// certificate.
 pub(crate) fn routes(store: IssuerStore, engine: Engine) -> Routes {
     Routes::new(IssuersServer::new(IssuerService { store, engine }))
 }

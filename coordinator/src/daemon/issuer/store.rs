@@ -10,21 +10,22 @@ use strongroom_proto::peers::v1::{InstallIssuerRequest, IssuerCertificate, Issue
 use crate::daemon::{DaemonError, home};
 use crate::server::certifier::Certifier;
 
-/// One line for each other member that has an issuer: the member's id and the issuer's SPIFFE id. An operator needs the
-/// SPIFFE id to put the issuer of an unreachable member on the deny-list.
+/// The file that records the other members' issuers. It has one line for each other member that has an issuer: the
+/// member's id and the issuer's SPIFFE id. An operator needs the SPIFFE id to put the issuer of an unreachable member
+/// on the deny-list.
 const OTHER_ISSUERS: &str = "identity/other-issuers";
 
 /// The certificates in a member's directory.
 #[derive(Clone)]
 pub(crate) struct IssuerStore {
     pub(in crate::daemon) home: Home,
-    /// The running member's signer, if it has an issuer.
+    /// Signs certificates for the running member. `None` if the member has no issuer or is not running in this process.
     pub(in crate::daemon) certifier: Option<Arc<Certifier>>,
     pub(in crate::daemon) denied: Arc<DenyWatch>,
 }
 
 impl IssuerStore {
-    /// The store of a member that this process does not run.
+    /// Creates an `IssuerStore` for the directory of a member that is not running in this process.
     pub(in crate::daemon) fn of(home: Home) -> Self {
         Self { home, certifier: None, denied: Arc::default() }
     }
@@ -62,7 +63,7 @@ impl IssuerStore {
         Ok(())
     }
 
-    /// The issuers of the other members, by member id.
+    /// Returns the SPIFFE ids of the other members' issuers, by member id.
     pub(super) fn other_issuers(&self) -> Result<BTreeMap<String, String>, DaemonError> {
         let text = self.home.read_if_there(OTHER_ISSUERS)?.unwrap_or_default();
         let pairs = text.lines().filter_map(|line| line.split_once(' '));

@@ -30,7 +30,7 @@ use crate::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp};
 const NOON: WallTime = WallTime(1_700_000_000_000_000);
 const SESSION: strongroom_core::id::ClientSession = strongroom_core::id::ClientSession([7; 16]);
 
-/// Returns the time `days` days after the first issuers expire.
+/// Returns the time `days` days after the issuers created at the start of the test expire.
 fn after_expiry(days: i64) -> WallTime {
     WallTime(NOON.0 + i64::try_from(ISSUER_TTL.as_micros()).unwrap() + days * 86_400_000_000)
 }
@@ -122,8 +122,8 @@ impl World {
         assert!(matches!(answer, Answer::Applied { outcome: Outcome::Done(_), .. }), "{answer:?}");
     }
 
-    /// Creates the second member's renewal task, with its own issuer and an identity that the cluster has recorded. The
-    /// task has the first member's address only if `is_known` is set.
+    /// Creates the certificate renewal task of the second member, whose issuer is `own`, and records `identity` in the
+    /// cluster. The task knows the first member's address only if `is_known` is set.
     async fn second(&self, own: Issuer, identity: Identity, is_known: bool) -> Renewal {
         let second = MemberId::from_number(2).unwrap();
         self.done(0, OpenSession { session: SESSION }).await;

@@ -12,7 +12,7 @@ use crate::recovery::tests::group::Group;
 use crate::state::{Base as _, Layer};
 use crate::store::{self, Store};
 
-/// A configuration that scans no rows at startup.
+/// A configuration that skips the integrity scan of the state rows at startup.
 const NO_STARTUP_SCAN: MemberConfig = MemberConfig { rows_counted_at_start: 0, ..CONFIG };
 
 /// Removes a row from a member's state, as if disk corruption had made it unreachable.
@@ -25,7 +25,7 @@ fn lose_row(disk: &dyn Disk) {
     store.flush(&layer).unwrap();
 }
 
-/// Flips a bit in a row that is not normally read: the session with this number.
+/// Flips a bit in the state row of client session `number`. The member does not normally read that row.
 fn corrupt_session(disk: &SimDisk, number: u64) {
     let path = store::path(1);
     let rows = Store::open(disk, &path).unwrap().scan(&[], &[], usize::MAX).unwrap();
@@ -139,7 +139,7 @@ fn sole_voter_tolerates_a_corrupt_row_that_is_not_read() {
 
 #[test]
 fn corrupt_copy_triggers_a_scan_and_a_second_one_quarantines() {
-    // No scan runs unless a corrupt copy triggers one.
+    // No integrity scan runs, unless a copy of the state turns out to be corrupt and triggers one.
     const NO_PERIODIC_SCAN: MemberConfig = MemberConfig { count_ticks: u32::MAX, ..NO_STARTUP_SCAN };
     let mut group = Group::of(3);
     group.write("one");
@@ -155,7 +155,8 @@ fn corrupt_copy_triggers_a_scan_and_a_second_one_quarantines() {
         member.handle(damaged(generation), &mut outbox).unwrap();
         assert_eq!(run_ticks(&mut member, &mut outbox, 20).is_ok(), is_sound);
         if is_sound {
-            // The scan may have read cached pages instead of the file.
+            // A successful integrity scan does not rule out corruption: it may have read cached pages instead of the
+            // state file.
             assert!(matches!(member.handle(damaged(generation), &mut outbox), Err(MemberError::Rotten)));
         }
     }

@@ -71,7 +71,7 @@ fn member_is_not_added_if_its_registration_would_be_rejected() {
     assert_eq!(member.standing().last, last, "nothing is proposed");
     assert_eq!(*member.machine().configuration(), before);
 
-    // A removed id can't be added again either.
+    // The id of a removed member can't be added again.
     assert!(matches!(change(&mut member, &mut outbox, Change::AddLearner(id(2)), None), Answer::Applied { .. }));
     assert!(matches!(change(&mut member, &mut outbox, Change::Remove(id(2)), None), Answer::Applied { .. }));
     for request in [None, Some(registration(id(2), "nowhere"))] {
@@ -96,7 +96,8 @@ fn appends_from_an_unknown_member_are_accepted_but_responses_are_not() {
     let term = member.standing().term;
     assert_eq!(deliver(&mut member, &mut outbox, id(3), APPEND_ANSWER), term);
     assert_eq!(member.standing().role, Role::Leader);
-    // The sender might have been added by entries that this member lacks, so its higher term is accepted.
+    // The unknown sender might have joined the cluster through log entries that this member lacks, so the sender's
+    // higher term is accepted.
     assert_eq!(deliver(&mut member, &mut outbox, id(3), APPEND), Term(term.0 + 5));
     assert_eq!(member.standing().leader, Some(id(3)));
 }

@@ -1,4 +1,4 @@
-//! Tests of state copies for members that are behind the compacted log.
+//! Tests of Raft snapshots, which a leader sends to members that need log entries that it has already compacted.
 
 use strongroom_platform::disk::{Disk, SimDisk, durable_write};
 use strongroom_proto::peers::v1::envelope::Content;
@@ -35,7 +35,7 @@ fn needed_copy_takes_priority_over_the_next_flush() {
         if !outbox.copies.is_empty() {
             break;
         }
-        // Submit enough that another flush is due as soon as one finishes.
+        // Submit enough requests that the next state flush is due as soon as the previous one finishes.
         for _ in 0..50 {
             number += 1;
             outbox.submit(&mut member, number);

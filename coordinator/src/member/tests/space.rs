@@ -31,8 +31,8 @@ fn submit_all(member: &mut Member, outbox: &mut TestOutbox, from: u64) -> Vec<u6
     panic!("the member can't flush but never became busy");
 }
 
-/// Fills the disk, then the database's free pages and the member's backlog. Returns the numbers of the applied
-/// requests.
+/// Fills the disk, then submits requests until the state database has no free pages and the member can hold no more
+/// unflushed changes. Returns the numbers of the applied requests.
 fn fill(disk: &SimDisk, member: &mut Member, outbox: &mut TestOutbox) -> Vec<u64> {
     disk.set_capacity(used(disk));
     let mut applied = Vec::new();

@@ -24,7 +24,7 @@ pub(super) struct TestOutbox {
     pub(super) answers: Vec<(Ticket, Answer)>,
     pub(super) flushes: Vec<FlushJob>,
     pub(super) copies: Vec<CopyJob>,
-    /// Pack and scan jobs.
+    /// The jobs that pack a Raft snapshot or scan the state for corruption.
     pub(super) others: Vec<Job>,
     pub(super) copied: Vec<TemporaryFile>,
     pub(super) snapshots: Vec<SnapshotJob>,
@@ -62,7 +62,8 @@ impl Outbox for TestOutbox {
     fn applied(&mut self, _at: Position, _outcome: &Outcome) {}
 }
 
-/// Settings with which a flush is due at every tick, and a digest is compared every ten entries.
+/// Settings with which the state is flushed at every tick, and members compare their state digests every ten log
+/// entries.
 pub(super) const CONFIG: MemberConfig = MemberConfig {
     segment_bytes: 8 * 1024 * 1024,
     flush_rows_max: 10,

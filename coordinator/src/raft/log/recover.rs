@@ -3,7 +3,8 @@
 //! This module tells a torn write from corruption, and makes what it reads durable before anything relies on it. After
 //! a failed sync, the page cache can show the next process data that the kernel will never write, so another sync alone
 //! proves nothing. The last frame is therefore rewritten unchanged and then synced; all earlier frames were durable
-//! before it was written. The register is then rewritten too, and a spare segment is renamed to make its name durable.
+//! before it was written. The `log/register` file, which records the newest durable frame, is then rewritten too. The
+//! preallocated next segment is renamed, to make its directory entry durable.
 //!
 //! A log that has lost acknowledged data is not opened. The frames before the corruption can be salvaged by recovery
 //! tools, which only read them and never act as the member.
@@ -24,7 +25,8 @@ use crate::raft::frame::{
     Address, CompactionPoint, DurableRaftState, HEADER_BYTES, Header, Link, Payload, SECTOR_BYTES,
 };
 
-/// Read size when searching for frames. A segment is mostly zeros.
+/// The number of bytes to read at a time when searching a log segment for frames. A preallocated segment is mostly
+/// zeros.
 const PIECE_BYTES: usize = 64 * 1024;
 
 impl Log {
@@ -45,11 +47,12 @@ impl Log {
         for number in &numbers {
             match reading.segment(*number)? {
                 Some(found) => end = Some(found),
-                // No more frames: this segment and any later ones can only be spares.
+                // There are no more frames, so this segment and any later ones were preallocated but not used.
                 None => break,
             }
         }
-        // A segment gets its final name only after its first frame is durable.
+        // The oldest segment must start with a valid frame, because a new log's first segment gets its final name only
+        // after that frame is durable.
         let first = numbers.first().copied().ok_or(LogError::Absent)?;
         let end = end.ok_or(damaged(first, 0, Damage::FirstFrame))?;
         let is_torn = mutant::is_active(Mutant::DamageTakenForTorn);
@@ -100,7 +103,7 @@ impl Log {
     }
 }
 
-/// The end of the valid frames.
+/// The segment and offset at which the Raft log's valid frames end.
 struct End {
     number: u64,
     offset: u64,
@@ -136,7 +139,8 @@ impl<'a> FrameReader<'a> {
         Self { disk, identity, link: Link::default(), is_begun: false, state, segments }
     }
 
-    /// Reads the frames of a segment. Returns `None` if its first frame does not continue the chain.
+    /// Reads the frames of a log segment. Returns `None` if the segment's first frame is not a valid successor of the
+    /// last frame read.
     fn segment(&mut self, number: u64) -> Result<Option<End>, LogError> {
         let file = self.disk.open_update(&segment::path(number))?;
         let len = file.len()?;
@@ -181,7 +185,8 @@ impl<'a> FrameReader<'a> {
         Ok(header.verifies(&self.identity, address, &payload).then_some((header, payload)))
     }
 
-    /// Searches for a valid frame past the end of the chain, which would mean that an acknowledged frame is corrupt.
+    /// Fails if there is a newer valid frame beyond `end`, where sequential reading stopped. That would mean that an
+    /// acknowledged frame in between is corrupt.
     fn check_rest(&self, numbers: &[u64], end: &End) -> Result<(), LogError> {
         let later = numbers.iter().filter(|number| **number > end.number);
         let mut places = vec![(end.number, end.offset)];
@@ -196,7 +201,8 @@ impl<'a> FrameReader<'a> {
         Ok(())
     }
 
-    /// Whether a valid frame at or after `place` has a higher sequence number than the end of the chain.
+    /// Whether a valid frame at or after `place` has a higher sequence number than the last frame that was read in
+    /// order.
     fn is_followed(&self, place: &End) -> Result<bool, LogError> {
         let len = place.file.len()?;
         let mut piece = vec![0; PIECE_BYTES];
@@ -264,8 +270,8 @@ fn headers(offset: u64, piece: &[u8]) -> impl Iterator<Item = u64> {
     sectors.filter(move |(_, sector)| sector.first_chunk().is_some_and(is_header)).map(|(at, _)| at)
 }
 
-/// Reads bytes, or returns `false` if the file is too short. An I/O error says nothing about the stored data, so it
-/// only fails this start.
+/// Fills `bytes`, or returns `false` if the file is too short. An I/O error does not prove that the stored data is
+/// corrupt, so it fails this startup without marking the log as damaged.
 fn read(file: &dyn DiskUpdate, offset: u64, bytes: &mut [u8]) -> Result<bool, LogError> {
     match file.read_at(offset, bytes) {
         Ok(()) => Ok(true),
@@ -274,12 +280,13 @@ fn read(file: &dyn DiskUpdate, offset: u64, bytes: &mut [u8]) -> Result<bool, Lo
     }
 }
 
-/// Returns the spare segment after the active one, if the previous process finished preparing it.
+/// Returns the preallocated log segment that follows segment `active`, if the previous process finished preparing it.
 fn recover_spare(disk: &dyn Disk, numbers: &[u64], active: u64) -> Result<Spare, LogError> {
     if !numbers.contains(&(active + 1)) {
         return Ok(Spare::default());
     }
-    // Its data was durable before the rename, but the rename itself may not be.
+    // The preallocated segment's contents were synced before it got its final name, but the rename itself may not be
+    // durable.
     segment::make_name_durable(disk, active + 1)?;
     Ok(Spare::ready(disk.open_read(&segment::path(active + 1))?.len()?))
 }

@@ -1,4 +1,4 @@
-//! The register: the sequence number of a frame that is known to be durable, stored separately from the frames.
+//! The `log/register` file, which stores the sequence number of the newest Raft log frame that is known to be durable.
 //!
 //! The file has two slots, one sector each, that are written alternately, so a torn write leaves one intact. The
 //! register distinguishes a log whose tail is corrupt from one whose tail was never written.
@@ -12,26 +12,27 @@ use crate::raft::frame::{NUMBER_MAX, SECTOR_BYTES};
 
 const PATH: &str = "log/register";
 const MAGIC: [u8; 4] = *b"SRR1";
-/// Size of a slot: magic, sequence number and checksum.
+/// The size of each of the two slots in the `log/register` file: magic, frame sequence number and checksum.
 const SLOT_BYTES: usize = 16;
 
-/// The open register.
+/// The open `log/register` file, which records the sequence number of the newest Raft log frame that is known to be
+/// durable.
 pub(super) struct Register {
     file: Box<dyn DiskUpdate>,
     sequence: u64,
-    /// The slot that does not hold the newest number.
+    /// Which of the file's two slots to write next: the slot that does not hold the newest sequence number.
     next_slot: u64,
 }
 
 impl Register {
-    /// Creates the register of a new log.
+    /// Creates the `log/register` file of a new Raft log, with frame sequence number 0.
     pub(super) fn create(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
         let mut bytes = slot(0).to_vec();
         bytes.resize(usize::try_from(2 * SECTOR_BYTES).unwrap_or_default(), 0);
         Ok(durable_replace(disk, PATH, &bytes)?)
     }
 
-    /// Opens the register.
+    /// Opens the `log/register` file, and reads the newest frame sequence number from its two slots.
     pub(super) fn open(disk: &dyn Disk) -> Result<Self, LogError> {
         let file = disk.open_update(PATH)?;
         let slots = [(read(file.as_ref(), 0)?, 0), (read(file.as_ref(), 1)?, 1)];
@@ -41,7 +42,7 @@ impl Register {
         Ok(Self { file, sequence, next_slot: 1 - slot })
     }
 
-    /// The newest recorded sequence number.
+    /// The sequence number of the newest log frame that is recorded as durable.
     pub(super) const fn sequence(&self) -> u64 {
         self.sequence
     }
@@ -51,8 +52,8 @@ impl Register {
         if sequence > self.sequence { self.renew(sequence) } else { Ok(()) }
     }
 
-    /// Writes the higher of `sequence` and the current number, even if it is unchanged. The value read at startup may
-    /// exist only in the page cache after a failed sync.
+    /// Writes and syncs the higher of `sequence` and the recorded sequence number, even if that changes nothing. If the
+    /// previous process failed to sync, the number read at startup may exist only in the page cache.
     pub(super) fn renew(&mut self, sequence: u64) -> Result<(), LogError> {
         let sequence = sequence.max(self.sequence);
         self.file.write_at(self.next_slot * SECTOR_BYTES, &slot(sequence))?;
@@ -73,7 +74,7 @@ fn slot(sequence: u64) -> [u8; SLOT_BYTES] {
     bytes
 }
 
-/// Returns the sequence number in a slot, if the slot is valid.
+/// Returns the sequence number in one of the two slots of the `log/register` file, if the slot is valid.
 fn read(file: &dyn DiskUpdate, number: u64) -> Result<Option<u64>, LogError> {
     let mut bytes = [0; SLOT_BYTES];
     file.read_at(number * SECTOR_BYTES, &mut bytes)?;

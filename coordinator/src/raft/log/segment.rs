@@ -1,6 +1,7 @@
-//! Segment files, and the preallocation of the next one.
+//! The segment files of the Raft log, and the preallocation of the next segment.
 //!
-//! A segment gets its final name only after all its zeros are durable.
+//! A segment is preallocated by filling a temporary file with zeros. The file gets its final name only after the zeros
+//! are durable.
 
 use std::sync::Arc;
 
@@ -8,10 +9,11 @@ use strongroom_platform::disk::{Disk, DiskError, DurableFile};
 
 use super::{DIR, LogError};
 
-/// Zeros written per step, so that preallocation never blocks the Ready loop for long.
+/// The number of zero bytes written in one step of preallocating a log segment. Small steps keep the Raft Ready loop
+/// from blocking for long.
 const ZEROS_BYTES: usize = 512 * 1024;
 
-/// The path of a segment.
+/// The path of a Raft log segment.
 pub(super) fn path(number: u64) -> String {
     format!("{DIR}/{number:016x}.seg")
 }
@@ -26,7 +28,8 @@ pub(super) fn list(disk: &dyn Disk) -> Result<Vec<u64>, LogError> {
     Ok(numbers.collect())
 }
 
-/// Renames a segment away and back to make its name durable. A crash in between leaves a temporary file and no segment.
+/// Makes a log segment's directory entry durable, by renaming the file to a temporary name and back. A crash between
+/// the two renames leaves a temporary file and no segment.
 pub(super) fn make_name_durable(disk: &dyn Disk, number: u64) -> Result<(), LogError> {
     let (path, aside) = (path(number), format!("{DIR}/.{number:016x}.seg.aside.tmp"));
     disk.rename_no_replace(&path, &aside)?;
@@ -34,7 +37,7 @@ pub(super) fn make_name_durable(disk: &dyn Disk, number: u64) -> Result<(), LogE
     Ok(disk.sync_dir(DIR)?)
 }
 
-/// Durably creates a segment that begins with `start`.
+/// Durably creates a log segment that contains the bytes `start`, padded with zeros to `len` bytes.
 pub(super) fn create(disk: &Arc<dyn Disk>, number: u64, len: u64, start: &[u8]) -> Result<(), LogError> {
     let mut file = DurableFile::create(disk, &path(number))?;
     file.write_all(start)?;
@@ -55,11 +58,11 @@ fn write_zeros(file: &mut DurableFile, len: u64) -> Result<(), DiskError> {
     file.write_all(ZEROS.get(..missing.min(ZEROS_BYTES)).unwrap_or(&ZEROS))
 }
 
-/// The next segment, while it is being preallocated.
+/// The next segment file of the Raft log, while it is being preallocated.
 #[derive(Default)]
 pub(super) struct Spare {
     stage: Stage,
-    /// Whether the last attempt failed on a full disk, and none has succeeded since.
+    /// Whether preallocating the segment failed because the disk was full, and has not succeeded since.
     is_full: bool,
 }
 
@@ -67,14 +70,14 @@ pub(super) struct Spare {
 enum Stage {
     #[default]
     None,
-    /// Some of its zeros are written.
+    /// The segment file is partly filled with zeros.
     Growing(DurableFile),
-    /// It has its final name, and this length.
+    /// The segment file is fully preallocated and has its final name. The value is its length in bytes.
     Ready(u64),
 }
 
 impl Spare {
-    /// A spare segment that already exists.
+    /// Represents a preallocated log segment of `len` bytes that already exists on disk.
     pub(super) fn ready(len: u64) -> Self {
         Self { stage: Stage::Ready(len), is_full: false }
     }
@@ -83,7 +86,8 @@ impl Spare {
         self.is_full
     }
 
-    /// Writes part of the segment. On a full disk the segment is abandoned until the next call.
+    /// Writes more zeros to the log segment that is being preallocated. If the disk is full, the partial file is
+    /// dropped, and the next call starts again.
     pub(super) fn advance(&mut self, disk: &Arc<dyn Disk>, number: u64, len: u64) -> Result<(), LogError> {
         match self.grow(disk, number, len) {
             Err(DiskError::NoSpace { .. }) => {
@@ -95,7 +99,7 @@ impl Spare {
         }
     }
 
-    /// Completes the segment now, with at least `len` bytes, and consumes the spare.
+    /// Makes log segment `number` ready for use now, with at least `len` bytes. Afterwards, no spare segment is left.
     pub(super) fn finish(&mut self, disk: &Arc<dyn Disk>, number: u64, len: u64) -> Result<(), LogError> {
         match std::mem::take(&mut self.stage) {
             Stage::Ready(ready) if ready >= len => return Ok(()),

@@ -242,7 +242,7 @@ fn full_disk_is_reported_early_and_clears_when_space_returns() {
         log.prepare().unwrap();
         assert!(!log.has_room());
     }
-    // An append that was in progress still fits.
+    // Although the disk is full, an append that was already in progress still fits into the active segment.
     append(&mut log, index, 1, 1, 700).unwrap();
     sim.set_capacity(1 << 30);
     for _ in 0..10 {

@@ -8,8 +8,8 @@
 //! - A member does not vote for a candidate whose log is behind its own (Ongaro, "Consensus: Bridging Theory and
 //!   Practice", 2014, §3.6.1).
 //!
-//! A survivor that lacks entries which another knows to be committed is not a candidate, even if it could win: starting
-//! it would lose data unnecessarily.
+//! A survivor may lack entries that another survivor knows to be committed. It then does not count as a candidate, even
+//! if it could win, because starting it would lose data unnecessarily.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ use crate::recovery::survey::{FoundConfiguration, Survey};
 pub(super) struct Majority {
     /// The intact survivors that would vote.
     pub(super) sound: BTreeSet<MemberId>,
-    /// The number of voters in their configuration.
+    /// The total number of voters in the winning candidate's Raft configuration.
     pub(super) voters: usize,
 }
 

@@ -76,8 +76,8 @@ fn in_a_joint_configuration_both_halves_count() {
     assert!(matches!(Plan::of(&[joint(1), joint(3), joint(4)]), Err(PlanRefused::QuorumIsThere { .. })));
 }
 
-/// A survivor of a cluster of three at entry 120 of term 4, with membership changes that it does not know to be
-/// committed.
+/// A surviving member of a cluster of three, whose log ends at entry 120 of term 4. The log contains the membership
+/// changes `later`, which the member does not know to be committed.
 fn changing(member: u64, later: &[FoundConfiguration]) -> Survey {
     let configurations = [&[voters(100, &[1, 2, 3], &[])], later].concat();
     Survey { configurations, ..survivor(member, 4, 120) }
@@ -85,16 +85,18 @@ fn changing(member: u64, later: &[FoundConfiguration]) -> Survey {
 
 #[test]
 fn survivor_does_not_campaign_with_an_uncommitted_configuration() {
-    // Two of three voters survive, whatever happened to the change that adds two more.
+    // Two of the three original voters survive. They are a quorum, despite the unfinished change that adds two more
+    // voters.
     let grown = [voters(110, &[1, 2, 3, 4, 5], &[1, 2, 3]), voters(111, &[1, 2, 3, 4, 5], &[])];
     let surveys = [changing(1, &grown), changing(2, &[])];
     assert_eq!(Plan::of(&surveys), Err(PlanRefused::QuorumIsThere { sound: 2, voters: 3 }));
-    // An interrupted removal of failing members: one of three can't elect itself, so the plan is not refused.
+    // The removal of two failing members was interrupted. The survivor is still one of three voters and can't elect
+    // itself, so the recovery plan is allowed.
     let alone = [voters(110, &[1], &[1, 2, 3]), voters(111, &[1], &[])];
     let plan = Plan::of(&[changing(1, &alone)]).unwrap();
     assert_eq!((from(&plan), plan.absent), (id(1), [2, 3].map(id).into()));
     assert!(plan.warnings.iter().any(|it| it.contains("no other member is running")), "{:?}", plan.warnings);
-    // Once the survivor knows that the change is committed, it can elect itself.
+    // Once the survivor knows that the removal of the other voters is committed, it can elect itself.
     let known = Survey { agreed: place(4, 111), configurations: vec![voters(111, &[1], &[])], ..changing(1, &[]) };
     assert_eq!(Plan::of(&[known]), Err(PlanRefused::QuorumIsThere { sound: 1, voters: 1 }));
     let plan = Plan::of(&[changing(1, &grown)]).unwrap();
@@ -117,7 +119,8 @@ fn survivors_learn_the_commit_index_from_votes() {
 
 #[test]
 fn candidate_with_an_older_log_gets_no_vote() {
-    // In the second case, the survivor whose vote is needed has a newer log and another configuration.
+    // Two of three voters are normally a quorum. They are not if the second has a newer log and a different
+    // configuration, because it would not vote for the first.
     let members = vec![voters(100, &[1, 2, 3], &[])];
     let one = |member, last| Survey { configurations: members.clone(), ..survivor(member, 4, last) };
     assert!(matches!(Plan::of(&[one(1, 120), one(2, 110)]), Err(PlanRefused::QuorumIsThere { sound: 2, .. })));
@@ -143,7 +146,8 @@ fn majority_is_abandoned_only_on_explicit_request() {
     assert_eq!(plan.absent, [4, 5].map(id).into());
     assert_eq!(plan.dropped.iter().map(|dropped| dropped.member).collect::<Vec<_>>(), [id(1)]);
     assert!(plan.warnings.iter().any(|it| it.contains("are abandoned")), "{:?}", plan.warnings);
-    // Abandoning members changes the digest. If there is no majority to abandon, the plan is the same.
+    // Abandoning members changes the plan's confirmation digest. If the survivors are not a majority, none are
+    // abandoned, so `forsaking` and `of` return the same plan.
     let unordered = Plan { forsaken: BTreeSet::new(), ..plan.clone() };
     assert_ne!(plan.digest(), unordered.digest());
     let few = &surveys[..2];
@@ -162,7 +166,8 @@ fn entries_that_the_state_can_not_apply_are_reported_as_dropped() {
     let [lost] = plan.dropped.as_slice() else { panic!("{:?}", plan.dropped) };
     assert_eq!((lost.member, lost.first, lost.last), (id(1), LogIndex(101), LogIndex(120)));
     assert_eq!((lost.unsettled["source.pause"], plan.unsettled.len()), (20, 0));
-    // Of two corrupt survivors, the one with the more advanced state is chosen. Their logs are still compared by entry.
+    // Of two corrupt survivors, the one with the more advanced state is chosen. Their logs are still compared, to
+    // report which entries are lost.
     let other = Survey { damage: Some("its log ends early".into()), ..survivor(2, 4, 110) };
     let plan = Plan::of(&[broken, other]).unwrap();
     let [lost] = plan.dropped.as_slice() else { panic!("{:?}", plan.dropped) };

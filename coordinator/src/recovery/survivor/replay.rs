@@ -1,8 +1,8 @@
 //! Replays a survivor's log on top of its state.
 //!
 //! All entries after the state's position are applied, committed or not. The replay records which are known to be
-//! committed, the configuration after each membership change, and where each term starts. A log that does not continue
-//! the state is only summarised.
+//! committed, the configuration after each membership change, and where each term starts. If the log does not continue
+//! from the state's position, it is summarised but not applied.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,8 @@ use crate::raft::{Found, ReadLog};
 use crate::recovery::survey::FoundConfiguration;
 use crate::state::{Configuration, Machine, Request};
 
-/// Maximum number of terms in a survey. A cluster holds a few elections a day, and its log covers hours.
+/// The maximum number of Raft terms listed in a `Survey`. This is ample: a cluster holds a few elections a day, and its
+/// log covers only hours.
 const TERMS_MAX: usize = 1_024;
 
 /// Why the log does not continue from the state's position.
@@ -42,7 +43,8 @@ impl Replay {
         Self { agreed, configurations, unsettled: BTreeMap::new(), terms: Vec::new() }
     }
 
-    /// Summarises a log that can't be applied to the state, so that it can still be compared.
+    /// Summarises a log that can't be applied to the state, so that it can still be compared with the logs of other
+    /// surviving members.
     pub(super) fn list(&mut self, log: &ReadLog) {
         self.terms = terms_of(log);
         for asked in log.asked_behind(log.hard().commit.min(log.last())) {
@@ -114,7 +116,7 @@ fn kind_of(asked: Option<&[u8]>) -> String {
     }
 }
 
-/// The first entries of the newest terms.
+/// Returns the position of the first log entry of each Raft term, for the newest `TERMS_MAX` terms.
 fn terms_of(log: &ReadLog) -> Vec<Position> {
     let mut terms: Vec<Position> = Vec::new();
     for at in log.positions() {

@@ -26,7 +26,7 @@ pub(crate) struct Group {
     disks: Vec<Arc<dyn Disk>>,
     session: u8,
     copied: Vec<TemporaryFile>,
-    /// The last snapshot that was sent.
+    /// The last Raft snapshot that one member sent to another.
     carried: Option<(Envelope, Vec<u8>)>,
 }
 
@@ -83,7 +83,8 @@ impl Group {
     pub(crate) fn over(disks: Vec<Arc<dyn Disk>>) -> Self {
         let open = |(number, disk)| Some(Member::open(disk, CONFIG, &SimEntropy::from_seed(number)).unwrap());
         let members: Vec<Option<Member>> = (50..).zip(&disks).map(open).collect();
-        // The state keeps the sessions of earlier epochs, so their ids must not be reused.
+        // A recovered cluster still has the client sessions of earlier cluster epochs, so each epoch uses its own range
+        // of session ids.
         let session = members.iter().flatten().map(|it: &Member| it.identity().epoch.0 * 60).max().unwrap();
         let mut group =
             Self { members, disks, session: u8::try_from(session).unwrap(), copied: Vec::new(), carried: None };
@@ -121,13 +122,14 @@ impl Group {
 
     /// Creates a member that is ready to join a cluster. `number` seeds its id.
     pub(crate) fn newcomer(disk: &Arc<dyn Disk>, group: GroupIdentity, number: u64) -> Member {
-        // A removed id can't be added again, so the seed includes the epoch.
+        // The id of a removed member can't be added again. Including the cluster epoch in the seed gives new ids after
+        // a recovery.
         let entropy = SimEntropy::from_seed(1_000 * group.epoch.0 + 200 + number);
         Member::create(disk, MemberOrigin::Joining(group), &CONFIG, &entropy).unwrap();
         Member::open(disk, CONFIG, &entropy).unwrap()
     }
 
-    /// Writes a name, and waits until all members have it.
+    /// Creates a jurisdiction called `name` as a test write, and waits until all members have applied it.
     pub(crate) fn write(&mut self, name: &str) {
         self.session += 1;
         let session = ClientSession([self.session; 16]);
@@ -248,7 +250,7 @@ impl Group {
         self.members.iter().position(is_it)
     }
 
-    /// Returns the snapshot that was sent to the last member that joined.
+    /// Returns the Raft snapshot that was sent to the last member that joined.
     pub(crate) fn carried(self) -> (Envelope, Vec<u8>) {
         self.carried.unwrap()
     }
@@ -295,7 +297,7 @@ fn request(session: Option<(ClientSession, Sequence)>, command: crate::state::Co
     }
 }
 
-/// The names that were written.
+/// Returns the names of the jurisdictions in the state, which the tests create with `write`.
 pub(crate) fn names(rows: &Rows) -> Vec<String> {
     let found = query::jurisdictions(rows, None, 1_000).unwrap();
     found.rows.into_iter().map(|(name, _)| name.to_string()).collect()

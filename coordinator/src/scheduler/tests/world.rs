@@ -222,7 +222,8 @@ impl World {
         self.attendance.remove(&AgentId([agent; 16]));
     }
 
-    /// An agent's host is restored to a time before it started its runs.
+    /// Simulates an agent that forgets its active runs and reconnects, as if its host had been rolled back to an
+    /// earlier time.
     pub(super) fn lose_runs(&mut self, agent: u8) {
         self.active_runs.retain(|(of, _), _| of.0[0] != agent);
         self.connect(agent);
@@ -300,7 +301,7 @@ impl World {
             }
         }
         for (_, command) in decided.commands {
-            // The command may be rejected if an agent's report came first.
+            // The scheduler's command may be rejected if the agent's report on the same run was applied first.
             self.apply(command);
         }
     }

@@ -22,9 +22,11 @@ use crate::state::registry::sources::SourceRow;
 use crate::state::request::REQUEST_BYTES_MAX;
 use crate::state::retention;
 
-/// Maximum size of a signed head. Its log entry is about as large, and the log accepts no larger entry.
+/// The maximum size of a signed manifest head. The Raft log entry that commits a head is about as large as the head, so
+/// the size limit for entries applies.
 const SIGNED_HEAD_BYTES_MAX: usize = REQUEST_BYTES_MAX;
-/// Five minutes. Smaller errors are reported as clock skew, not as a false timestamp.
+/// How far a manifest head's timestamp may be off before it is reported as false: five minutes. Smaller differences are
+/// reported as clock skew.
 const TIME_OFF_US_MAX: i64 = 5 * 60 * 1_000_000;
 
 /// The source that a head claims to belong to. The head is not verified yet.
@@ -56,7 +58,8 @@ pub(super) fn false_time(
     if is_later(lo.max(head.started), now) {
         return Some(DetectedIncident(IncidentKind::FalseTime, "postdated"));
     }
-    // The reported age must agree with the head's date too, because the next head is checked against that age.
+    // The snapshot age that the agent reports (`cut_age_ms`) must agree with the head's date too, because the next
+    // snapshot's head is checked against the time derived from that age.
     if is_later(head.started, WallTime(now.0.saturating_sub_unsigned(cut_age_ms.saturating_mul(1_000)))) {
         return Some(DetectedIncident(IncidentKind::FalseTime, "misdated"));
     }
@@ -79,8 +82,8 @@ pub(crate) fn key_of(bytes: &PublicKey) -> Option<(CipherSuite, VerifyingKey)> {
     Some((key.profile(), key))
 }
 
-/// Refuses a head with the sequence number of a pruned snapshot. The catalog can't tell whether the head belongs to
-/// that snapshot.
+/// Refuses a manifest head whose sequence number is that of a deleted snapshot that was pruned from the catalog.
+/// Without the catalog entry, the coordinator can't check whether the head belongs to that snapshot.
 pub(super) async fn refuse_pruned(engine: &Engine, head: &ManifestHead) -> Result<(), Failure> {
     let (source, sequence) = (head.source, head.sequence);
     if look(engine, move |rows| retention::pruned(rows, source).map(Ok)).await?.contains(sequence) {

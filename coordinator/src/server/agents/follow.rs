@@ -42,7 +42,7 @@ use crate::state::registry::agents::ReportAgent;
 use crate::state::schedule::runs::commands::{FinishRun, ReportRun};
 use crate::state::schedule::runs::{RunOutcome, RunState};
 
-/// Maximum runs that an agent may list. This exceeds the number of sources of any host.
+/// The maximum number of active runs that an agent may list in its `Hello`. No host has this many sources.
 const REPORTED_RUNS_MAX: usize = 4_096;
 /// Minimum interval between log entries for the progress of one run.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -196,8 +196,8 @@ impl AgentStream {
         }
     }
 
-    /// The source of a run, if the run belongs to this agent. Any other run is not an error: the source may have been
-    /// reassigned, or the run's record may have been removed.
+    /// The source of a run, if the run belongs to this agent. Returns `None` rather than an error for any other run,
+    /// because the source may have been reassigned, or the run's record may have been removed.
     async fn source_of(&self, run: RunId) -> Result<Option<SourceId>, Failure> {
         let agent = self.agent;
         look(&self.engine, move |rows| {
@@ -222,7 +222,8 @@ fn refused(run: RunId, is_over: bool, code: &str, message: &str) -> Message {
     Message::EndRefused(EndRefused { run: run.0.to_vec(), code: code.to_owned(), message: message.to_owned(), is_over })
 }
 
-/// Ignores a rejection: the agent acted on stale state, and a retry would change nothing.
+/// Treats the rejection of an agent's report as success. The agent acted on stale state, and a retry would change
+/// nothing.
 fn ignore_rejection(asked: Result<(), Failure>) -> Result<(), Failure> {
     match asked {
         Err(failure) if failure.class() == Class::Rejected => {

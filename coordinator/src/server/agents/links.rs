@@ -49,7 +49,8 @@ struct Link {
     clock: Option<HostClock>,
     problems: Vec<Problem>,
     attending: ConnectedAgent,
-    /// The pending job calls; `None` if the agent does not accept jobs.
+    /// The reply channels of the job requests that the agent has not answered yet, by call id. `None` if the agent does
+    /// not accept jobs.
     calls: Option<BTreeMap<u64, oneshot::Sender<JobState>>>,
 }
 
@@ -63,7 +64,7 @@ pub(crate) struct AgentHealth {
     pub(crate) problems: Vec<Problem>,
 }
 
-/// Identifies one stream of an agent. It becomes invalid when a newer stream replaces that one.
+/// Identifies one stream of an agent. The key becomes invalid when the agent opens a newer stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LinkKey {
     agent: AgentId,
@@ -106,7 +107,8 @@ impl AgentLinks {
         let link = inner.links.get_mut(&agent).ok_or(AgentUnavailable::Offline)?;
         let calls = link.calls.as_mut().ok_or(AgentUnavailable::TooOld)?;
         calls.retain(|_, waiting| !waiting.is_closed());
-        // Reserve half of the queue for orders.
+        // Job requests may fill only half of the agent's queue. The rest is reserved for orders to start and cancel
+        // runs.
         if link.queue.capacity() < ORDERS_MAX / 2 {
             return Err(AgentUnavailable::Offline);
         }
@@ -116,7 +118,7 @@ impl AgentLinks {
         Ok(answered)
     }
 
-    /// Passes an agent's response to the caller, if the caller is still waiting.
+    /// Passes an agent's answer to the caller that sent the job request, if that caller is still waiting.
     pub(super) fn answer(&self, key: LinkKey, answer: JobAnswer) {
         let waiting = self.with(key, |link| link.calls.as_mut()?.remove(&answer.call)).flatten();
         if let Some((waiting, state)) = waiting.zip(answer.state) {
@@ -134,7 +136,7 @@ impl AgentLinks {
         self.with(key, |link| (link.clock, link.problems) = (alive.clock, bounded(&alive.problems)));
     }
 
-    /// Gives access to the journal reports, which outlive the streams.
+    /// Gives access to the agents' reports on their journals. The reports are kept after an agent's stream closes.
     pub(in crate::server) fn journals<T>(&self, act: impl FnOnce(&mut JournalReports) -> T) -> T {
         act(&mut self.inner().journals)
     }
@@ -163,7 +165,8 @@ impl AgentLinks {
         }
     }
 
-    /// Returns the connected agents, and the sources touched since the previous call.
+    /// Returns the connected agents, and the sources that the scheduler must reread because they have changed since the
+    /// previous call.
     pub(crate) fn look(&self, now: MonotonicTime) -> (ConnectedAgents, BTreeSet<SourceId>) {
         let mut inner = self.inner();
         let touched = std::mem::take(&mut inner.touched);
@@ -183,7 +186,7 @@ impl AgentLinks {
         self.inner().links.iter().map(|(agent, link)| (*agent, health(link))).collect()
     }
 
-    /// Whether any source was touched since the scheduler last collected the touched sources.
+    /// Whether any source has been marked for rereading since the scheduler last called `look`.
     pub(crate) fn has_touched(&self) -> bool {
         !self.inner().touched.is_empty()
     }

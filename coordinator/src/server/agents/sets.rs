@@ -1,4 +1,4 @@
-//! The barriers at which the members of a recovery set (sources that are backed up together) wait for each other.
+//! The barriers at which the runs of a recovery set (sources that are backed up together) wait for each other.
 //!
 //! ```text
 //!   READY: members gather ─► FROZEN: all applications are frozen ─► OPENED: all views are established
@@ -19,14 +19,16 @@ use tokio::sync::watch;
 
 use crate::scheduler::Forecast;
 
-/// How long one request waits.
+/// How long one request from an agent waits for the other sources of its recovery set.
 const POLL_TIME: Duration = Duration::from_secs(1);
-/// How long the first member waits for members whose run has not started.
+/// How long the first run of a recovery set (sources that are backed up together) waits for sources whose run has not
+/// started.
 const START_WAIT: Duration = Duration::from_secs(5);
-/// How long the first member waits for members whose run has started, for example during their `before` hooks.
+/// How long the first run of a recovery set waits for the set's other runs if they have started but are not ready, for
+/// example during their `before` hooks.
 const READY_WAIT: Duration = Duration::from_secs(90);
 
-/// A run of one member of a set.
+/// A run of one source in a recovery set (sources that are backed up together).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Participant {
     pub(super) agent: AgentId,
@@ -34,14 +36,15 @@ pub(super) struct Participant {
     pub(super) run: RunId,
 }
 
-/// The newest capture of one set: a group of runs that take their snapshots together.
+/// A group of runs that take their snapshots together, for the sources of one recovery set. Only each set's newest
+/// group is kept.
 struct Capture {
-    /// The run that arrived first.
+    /// The id of the run that joined first, which also identifies this group of runs.
     id: RunId,
     began: MonotonicTime,
     members: Vec<SourceId>,
     arrived: Vec<(Participant, SetStep)>,
-    /// Whether members can still join.
+    /// Whether runs of the recovery set's other sources can still join.
     is_open: bool,
 }
 
@@ -50,7 +53,8 @@ impl Capture {
         self.arrived.iter().any(|(known, _)| *known == participant)
     }
 
-    /// Stops waiting for members once all have arrived, or the missing ones are overdue.
+    /// Stops admitting runs once every source of the recovery set has joined, or the wait for the missing sources has
+    /// timed out.
     fn close_if_due(&mut self, forecast: &Forecast, now: MonotonicTime) {
         let absent = self.members.iter().filter(|member| self.arrived.iter().all(|(it, _)| it.source != **member));
         let is_running = |view: &SourceView| view.last_run.is_some_and(|run| run.state == RunState::Running);
@@ -63,7 +67,7 @@ impl Capture {
     }
 }
 
-/// The barriers of all sets, by name.
+/// The barriers that synchronise the runs of each recovery set (sources that are backed up together), by set name.
 pub(super) struct SetBarriers {
     forecast: watch::Receiver<Arc<Forecast>>,
     clock: Arc<dyn Clock>,
@@ -75,7 +79,8 @@ impl SetBarriers {
         Self { forecast, clock, captures: watch::Sender::default() }
     }
 
-    /// Records a step, and waits briefly for the other members. Returns `None` if the run is not part of a capture.
+    /// Records that a run has reached `step`, and waits briefly for the other runs of its recovery set. Returns `None`
+    /// if the run is not in the set's current group of runs.
     pub(super) async fn reach(&self, participant: Participant, step: SetStep) -> Option<SetProgress> {
         let (forecast, now) = (Arc::clone(&self.forecast.borrow()), self.clock.monotonic());
         let set = forecast.views.get(&participant.source)?.set()?;
@@ -108,7 +113,7 @@ impl SetBarriers {
     }
 }
 
-/// The members of a set, in restore order.
+/// Returns the sources of a recovery set, in restore order.
 fn members_of(set: &str, forecast: &Forecast) -> Vec<SourceId> {
     let mut members: Vec<&SourceView> = forecast.views.values().filter(|view| view.set() == Some(set)).collect();
     members.sort_by_key(|view| view.terms.contract().set.as_ref().map(|set| set.order));

@@ -1,4 +1,5 @@
-//! Sends an agent its key switches and erasures, and records those that it has completed.
+//! Sends an agent its pending tasks (switching a source to a new key, or erasing records), and records which tasks it
+//! has completed.
 
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::AgentId;

@@ -35,7 +35,8 @@ pub(super) fn peer<T>(request: &tonic::Request<T>) -> Result<PeerIdentity, Statu
     peer.ok_or_else(|| Status::permission_denied("this request requires the operator role"))
 }
 
-/// Refuses a read that policy does not permit. The audit log covers all sources, so limited roles can't read it.
+/// Refuses a read that the access policy does not permit. The audit log covers all sources, so an operator who is
+/// limited to certain sources can't read it.
 pub(super) fn permit(rows: &Rows, peer: &PeerIdentity, action: &'static str) -> Result<(), Failure> {
     let caller = Caller::within(rows, &peer.id, |_| Ok(!matches!(action, "audit.list" | "audit.prove")));
     match policy::decide(&caller.map_err(|error| unreadable(&error))?, action).verdict {
@@ -51,14 +52,16 @@ pub(super) fn is_in_scope(rows: &Rows, peer: &PeerIdentity, source: SourceId) ->
     covered().map_err(|error| unreadable(&error))
 }
 
-/// Refuses a read of a source, given by name or id, outside the caller's scope. An empty string means no source.
+/// Refuses a read if the caller's roles do not apply to `source`, which is a name or an id. An empty `source` means
+/// that the read concerns no particular source.
 pub(super) fn require_scope(rows: &Rows, peer: &PeerIdentity, source: &str) -> Result<(), Failure> {
     if source.is_empty() || is_in_scope(rows, peer, source_of(rows, source)?)? { Ok(()) } else { Err(forbidden()) }
 }
 
 /// Refuses an action of an operator who must first present a one-time password.
 pub(super) fn require_totp(member: &Member, id: &SpiffeId, action: &str, wall: WallTime) -> Result<(), Failure> {
-    // A long restore must still be able to record its result.
+    // Reports need no one-time password, so that a restore that outlasts the password's validity can still record its
+    // result.
     if id.role != Part::Operator || matches!(action, "session.open" | "totp.verify" | "restore.report" | "drill.report")
     {
         return Ok(());
@@ -105,7 +108,8 @@ pub(super) async fn outcome(engine: &Engine, answer: Answer) -> Result<u64, Fail
 
 fn with_decision(member: &Member, mut request: Request, id: &SpiffeId) -> Result<Request, Failure> {
     if member.standing().role != Role::Leader {
-        // The caller will be redirected to the leader. Deny the request, in case it is proposed without authorisation.
+        // This member is not the leader, so the caller will be redirected. Mark the request as denied, so that it can't
+        // take effect without authorisation if it is proposed anyway.
         request.decision = Decision { verdict: Verdict::Denied, policy_hash: PolicyHash([0; PolicyHash::LEN]) };
         return Ok(request);
     }

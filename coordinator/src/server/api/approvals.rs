@@ -34,7 +34,8 @@ pub(super) fn grant(message: &wire::GrantRoles) -> Result<Command, Malformed> {
 }
 
 impl OperatorService {
-    /// In a room that is not `up`, requests and one-time passwords expire by the wall clock.
+    /// In a stopped room, expires approval requests and one-time passwords by the wall clock instead of by cluster
+    /// time.
     pub(super) async fn expire_in_stopped_room(
         &self,
         peer: &PeerIdentity,
@@ -65,12 +66,13 @@ impl OperatorService {
     }
 }
 
-/// For each identity, the start of its current period in cluster time, and the number of attempts since then.
+/// Rate-limits one-time password attempts. Maps each identity to the start of its current period in cluster time, and
+/// the number of attempts since then.
 #[derive(Default)]
 pub(super) struct Attempts(Mutex<BTreeMap<String, (u64, u32)>>);
 
 impl Attempts {
-    /// Counts an attempt, or refuses it.
+    /// Counts a one-time password attempt. Fails if the identity has exceeded `ATTEMPTS_MAX` in the current period.
     pub(super) fn begin(&self, identity: &str, now_ms: u64) -> Result<(), Failure> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, (since_ms, _)| now_ms.saturating_sub(*since_ms) < PERIOD_MS);

@@ -31,7 +31,7 @@ pub(super) fn events(rows: &Rows, request: ListEventsRequest) -> Result<Events, 
     Ok(Events { from: request.from, events, has_more: page.has_more })
 }
 
-/// The events that a report on a period or a list of restores needs.
+/// Finds the audit events that are needed to report on a time period, or to list restores.
 pub(super) async fn find(
     engine: &Engine,
     peer: PeerIdentity,
@@ -82,7 +82,8 @@ fn is_about_own_restore(rows: &Rows, peer: &PeerIdentity, position: u64, event: 
             .map_err(|error| unreadable(&error))?,
         _ => return Ok(false),
     };
-    // A removed source no longer has a name, and is outside every limited scope.
+    // The name of a removed source can't be resolved. The placeholder id hides the event from every operator who is
+    // limited to certain sources.
     access::is_in_scope(rows, peer, source.unwrap_or(SourceId([0; 16])))
 }
 

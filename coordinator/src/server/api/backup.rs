@@ -4,10 +4,10 @@
 //! request ──► authorise and audit ──► wait for the flush of that entry ──► copy ──► stream as a backup, in pieces
 //! ```
 //!
-//! Only one copy exists at a time. It is removed from the member's directory however the stream ends, and a copy left
-//! by a crash is removed when the member is opened. A client that reads nothing for a minute is disconnected. The audit
-//! entry is committed first, so every backup is audited and contains everything that was acknowledged before the
-//! request. Only the leader can propose that entry, so only the leader serves backups.
+//! Only one temporary copy of the state file exists at a time. It is removed from the member's directory however the
+//! stream ends, and a copy left by a crash is removed when the member is opened. A client that reads nothing for a
+//! minute is disconnected. The audit entry is committed first, so every backup is audited and contains everything that
+//! was acknowledged before the request. Only the leader can propose that entry, so only the leader serves backups.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -40,15 +40,16 @@ const PIECES_WAITING_MAX: usize = 4;
 const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const FLUSH_POLLS_MAX: usize = 500;
 
-/// How long a client may read nothing before it is disconnected. This exceeds any network stall that a connection
-/// survives, yet is short compared with the time for which the copy may stay on the leader's disk.
+/// How long a client may read nothing of a state backup before it is disconnected. This is longer than any network
+/// stall that a connection survives, but short enough that the temporary copy of the state does not linger on the
+/// leader's disk.
 const STALL_MAX: Duration = Duration::from_mins(1);
 
 /// Serves backups of the coordinator state.
 #[derive(Clone)]
 pub struct Backups {
     clock: Arc<dyn Clock>,
-    /// Allows one copy at a time, because the disk may lack space for a second.
+    /// Allows one temporary copy of the state file at a time, because the disk may lack space for a second.
     exclusive: Arc<Semaphore>,
     stall_max: Duration,
 }
@@ -69,7 +70,7 @@ struct PartSender {
 }
 
 impl PartSender {
-    /// Sends a part. Fails if the client reads nothing within the timeout.
+    /// Sends one message of the backup stream. Fails if the client reads nothing within the timeout.
     async fn send(&self, part: Part) -> io::Result<()> {
         let sending = self.to.send(Ok(BackupPart { part: Some(part) }));
         match tokio::time::timeout(self.stall_max, sending).await {
@@ -97,7 +98,8 @@ impl Backups {
         tokio::spawn(async move {
             let copied = tokio::select! {
                 copied = self.copy(&engine, peer, &parts) => copied,
-                // The client has gone. A copy that is still in progress is removed when it finishes.
+                // The client has disconnected. If the state file is still being copied, the copy is deleted as soon as
+                // it is complete.
                 () = parts.to.closed() => return,
             };
             let written = match copied {
@@ -121,7 +123,8 @@ impl Backups {
         let exclusive = exclusive.map_err(|_| retryable("busy", "another backup is being written"))?;
         let note = idempotent_request(TakeBackup.into(), &peer).map_err(|what| rejected("malformed", what))?;
         let noted = access::submit(engine, note, peer.id).await?;
-        // Acknowledge the request with an empty piece: copying a large state outlasts the request timeout.
+        // Acknowledge the request at once with an empty message, because copying a large state takes longer than the
+        // request timeout.
         drop(parts.send(Part::Piece(Vec::new())).await);
         wait_until_flushed(engine, noted).await?;
         let state = match engine.copy().await.map_err(engine_failure)? {
@@ -146,7 +149,7 @@ async fn wait_until_flushed(engine: &Engine, index: u64) -> Result<(), Failure> 
 }
 
 impl Copy {
-    /// Streams the copy to the client, then removes it.
+    /// Streams the temporary copy of the state to the client as a backup, then deletes the copy.
     fn write(self, parts: PartSender, runtime: Handle) -> Result<(), Failure> {
         let mut pieces = PieceWriter { parts, runtime, piece: Vec::with_capacity(PIECE_BYTES) };
         let taken = self.clock.wall();

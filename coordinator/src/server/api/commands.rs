@@ -128,7 +128,7 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
     })
 }
 
-/// Converts the commands about identities: tokens, denials, hosts and operators.
+/// Converts the commands about identities: join tokens, the deny-list, hosts and operators.
 fn identity(wire: Wire) -> Result<Command, Malformed> {
     Ok(match wire {
         Wire::MintToken(it) => mint(&it)?.into(),
@@ -185,7 +185,8 @@ fn cluster_rules(wire: Wire) -> Result<Command, Malformed> {
     })
 }
 
-/// A token's lifetime starts at its proposal. Until then, `expires_ms` holds only the lifetime.
+/// Converts a request to create a join token. `expires_ms` is set to the token's lifetime here, and becomes an expiry
+/// time when the command is proposed.
 fn mint(it: &MintToken) -> Result<tokens::MintToken, Malformed> {
     let optional = |text: &str| if text.is_empty() { Ok(None) } else { name(text).map(Some) };
     let terms = TokenTerms {
@@ -207,7 +208,8 @@ fn denial(denied: deny::Denied) -> Result<Denial, Malformed> {
     })
 }
 
-/// Checks that a denied identity is in the caller's trust domain. No other identity could connect anyway.
+/// Checks that an identity to be added to the deny-list is in the caller's trust domain. Identities from other trust
+/// domains can't connect anyway.
 fn check_denial(denial: &Denial, peer: &PeerIdentity) -> Result<(), Malformed> {
     let Denial::Identity(subject) = denial else { return Ok(()) };
     let id: SpiffeId =

@@ -11,7 +11,7 @@ use crate::state::audit::restores::ReviewRestore;
 use crate::state::drills::{self, DrillDeadlines, DrillRow, ExpectDrill, Measured, ReportDrill};
 use crate::state::{Command, Rows, Unreadable};
 
-/// Exceeds the number of kinds of check.
+/// The maximum number of failed checks that a drill result may list. There are fewer kinds of check than this.
 const FAILED_CHECKS_MAX: usize = 16;
 
 pub(super) fn report(result: &wire::DrillResult) -> Result<Command, Malformed> {

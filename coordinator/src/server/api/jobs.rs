@@ -1,4 +1,4 @@
-//! Relays an operator's job to the agent of its source. Nothing is stored, and the leader can't read the details.
+//! Relays an operator's job to the agent of its source. Nothing is stored, and the leader can't read the job's details.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,7 +21,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum total size of the tags, profile and name in one request.
 const TEXT_BYTES_MAX: usize = 16 * 1024;
 
-/// The unconfirmed tasks that the caller may see. Their agents are asked to fetch them now.
+/// Returns the key switches and erasures that agents have not confirmed yet, for the sources that the caller may see.
+/// Also asks those agents to fetch their tasks now.
 pub(super) async fn pending(
     engine: &Engine,
     agents: &AgentLinks,
@@ -42,7 +43,8 @@ pub(super) async fn pending(
     Ok(pending)
 }
 
-/// Relays one request. Jobs that put load on the source need the same permission as a run.
+/// Relays an operator's job request to the source's agent. Jobs that put load on the source need the same permission as
+/// starting a run.
 pub(super) async fn relay(
     engine: &Engine,
     agents: &AgentLinks,

@@ -17,14 +17,16 @@ use crate::server::failure::rejected;
 use crate::state::Command;
 use crate::state::keys::{ChangeKeys, publishable};
 
-/// The key from which this process derives challenges.
+/// A random key of this process. It derives the secrets that operators must decrypt to prove that they hold a key of a
+/// keyring.
 static SECRET: OnceLock<Option<[u8; 32]>> = OnceLock::new();
 
 fn expected(document: &[u8]) -> Option<blake3::Hash> {
     SECRET.get_or_init(|| random_array(&SystemEntropy).ok()).as_ref().map(|secret| blake3::keyed_hash(secret, document))
 }
 
-/// The challenge for publishing a keyring document: a secret, encrypted to the keyring's first epoch.
+/// Returns a secret that is encrypted to the first epoch of the keyring in `document`. To publish the keyring, an
+/// operator must decrypt the secret, which proves that they hold one of its keys.
 pub(super) fn challenge(document: &[u8]) -> Result<Vec<u8>, Failure> {
     let keyring = publishable(document).map_err(|refusal| rejected(refusal.code(), &refusal.to_string()))?;
     let encrypt = |(epoch, secret): (_, blake3::Hash)| {
@@ -41,7 +43,7 @@ pub(super) fn command(message: &wire::ChangeKeys) -> Result<Command, Malformed> 
     Ok(ChangeKeys(serde_json::from_slice(&message.change).map_err(|_| "the change is not valid")?).into())
 }
 
-/// Refuses to publish a keyring without the answer to its challenge.
+/// Refuses a command that publishes a keyring, unless `proof` is the decrypted secret from `challenge`.
 pub(super) fn require_proof(command: &Command, proof: &[u8]) -> Result<(), Failure> {
     match command {
         Command::ChangeKeys(ChangeKeys(KeyChange::Publish(document)))

@@ -1,11 +1,12 @@
 //! Leases in the leader's memory, with which several hosts choose the one that sends notifications.
 //!
-//! A new leader starts without leases, so two hosts may briefly hold the same lease. At worst, a message is duplicated.
+//! A new leader starts without leases, so two hosts may briefly hold the same lease. At worst, a notification is sent
+//! twice.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-/// How long a lease lasts, in cluster time.
+/// How long the lease for sending notifications lasts, in cluster time.
 const LEASE_MS: u64 = 30_000;
 /// Maximum number of stored leases. A request for a further lease is granted without being stored.
 const LEASES_MAX: usize = 256;

@@ -25,7 +25,7 @@ pub(super) const PAGE_ROWS_MAX: usize = 256;
 /// Maximum length of a page token or source reference. No id or name is longer.
 const KEY_BYTES_MAX: usize = 256;
 
-/// The access policy action for a listing.
+/// Returns the name of the action that the access policy must permit for a caller to read `listing`.
 pub(super) const fn action(listing: Listing) -> Option<&'static str> {
     Some(match listing {
         Listing::Unspecified => return None,

@@ -72,7 +72,7 @@ pub(super) fn status(member: &Member) -> StatusReply {
             matched: progress.iter().find(|it| it.member == id).map_or(0, |it| it.matched.0),
         }
     });
-    // Omit unreadable rules: defaults would be mistaken for the real ones.
+    // If the cluster's consensus rules can't be read, omit them. Default values would be mistaken for the real rules.
     let rules = crate::state::cluster::rules::rules(machine.rows()).ok();
     StatusReply {
         rules: rules.map(|rules| GroupRules {

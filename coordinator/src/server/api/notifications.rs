@@ -1,6 +1,7 @@
 //! Relays notification settings and delivery state between members.
 //!
-//! Reports hold secrets, so they stay in the leader's memory and never reach the log or a state backup.
+//! Each member sends these to the leader as a report. Reports hold secrets, so they stay in the leader's memory and
+//! never reach the log or a state backup.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -14,7 +15,8 @@ use crate::server::failure::rejected;
 use crate::state::base::text::Subject;
 use crate::state::identity::subject;
 
-/// How long a report is kept, in cluster time. A host reports every ten seconds, unless a delivery delays it.
+/// How long the leader keeps a member's report of its notification settings and delivery state, in cluster time.
+/// Members report every ten seconds, unless sending a notification delays them.
 const REPORT_LIFETIME_MS: u64 = 90_000;
 
 #[derive(Default)]
@@ -24,12 +26,13 @@ struct Received {
     reports: BTreeMap<String, (u64, MemberReport)>,
 }
 
-/// The latest report of each member.
+/// Each member's latest report of its notification settings and delivery state.
 #[derive(Default)]
 pub(super) struct Exchange(Mutex<Received>);
 
 impl Exchange {
-    /// Stores a report, unless it is empty, and returns all reports. `member` is `None` for an operator.
+    /// Stores the caller's notification report, unless it is empty, and returns the reports of all members. `member` is
+    /// `None` if the caller is an operator.
     fn share(&self, member: Option<String>, report: &[u8], now_ms: u64) -> Result<MemberReports, Failure> {
         let mut received = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         received.reports.retain(|_, (at_ms, _)| now_ms.saturating_sub(*at_ms) < REPORT_LIFETIME_MS);

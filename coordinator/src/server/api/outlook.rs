@@ -1,8 +1,7 @@
 //! Converts the scheduler's forecast into API replies.
 //!
 //! The forecast is held in the leader's memory and is never stored. A new leader computes the same forecast a few
-//! seconds after its election. Without a scheduler there is no forecast, which the reply shows by having no planning
-//! time.
+//! seconds after its election. Without a scheduler there is no forecast, and the reply's planning time is unset.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -64,7 +63,7 @@ impl SchedulerView {
         Self { outlook, forecast, heard: Arc::new(heard), liveness: None }
     }
 
-    /// Adds the failure detectors.
+    /// Adds the failure detectors, which track which hosts are up.
     #[must_use]
     pub fn with_liveness(self, liveness: Arc<HostLiveness>) -> Self {
         Self { liveness: Some(liveness), ..self }
@@ -83,7 +82,7 @@ impl SchedulerView {
         Arc::clone(&self.outlook.borrow())
     }
 
-    /// A page of the forecast.
+    /// Returns the scheduling status of the sources that `asked` selects.
     pub(super) fn page(&self, asked: &Selection, now_ms: u64) -> wire::Outlook {
         let (outlook, forecast) = (self.outlook(), Arc::clone(&self.forecast.borrow()));
         let Some(now) = forecast.now else { return wire::Outlook { now_ms, ..wire::Outlook::default() } };
@@ -119,7 +118,7 @@ pub(super) enum Selection {
     Page { after: Option<SourceId>, limit: usize },
 }
 
-/// Parses the selection in a request.
+/// Parses which sources a request asks for: a single source, or a page of sources.
 pub(super) fn asked(rows: &Rows, request: &wire::GetOutlookRequest) -> Result<Selection, Failure> {
     if !request.source.is_empty() {
         return source_of(rows, &request.source).map(Selection::One);

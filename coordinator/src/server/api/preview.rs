@@ -22,13 +22,14 @@ pub(super) async fn run(
     // Confirms that this member is the leader, and has applied all acknowledged entries.
     access::read(&service.engine, peer.clone(), "status.show", |_| Ok(())).await?;
     if skips_refused {
-        // The caller is about to make these changes, and must not count on an approval that has expired.
+        // Expire old approvals first. The caller is about to run the previewed commands, so the preview must not rely
+        // on an approval that has expired.
         service.expire_in_stopped_room(&peer, "approval.request").await?;
     }
     let previewed = service.engine.inspect(move |member| {
         let machine = member.machine();
         for command in &parsed {
-            // A preview of a one-time password would bypass the limit on attempts.
+            // Previewing `totp.verify` would let the caller guess one-time passwords without the limit on attempts.
             if command.action() == "totp.verify"
                 || access::decide(machine.rows(), &peer.id, command)?.verdict == Verdict::Denied
             {

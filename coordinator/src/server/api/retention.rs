@@ -27,7 +27,8 @@ pub(super) fn erasure(source: SourceId, message: &wire::ChangeErasure) -> Result
     Ok(ChangeErasure { source, id: message.id, encrypted: message.encrypted.clone(), details }.into())
 }
 
-/// A source's state, its erasures, or a page of its history, as JSON.
+/// Returns a source's retention state, its erasures, or a page of its snapshot history as JSON, depending on the
+/// request.
 pub(super) fn document(rows: &Rows, request: &GetRetentionRequest, now: Now) -> Result<Vec<u8>, Failure> {
     let source = source_of(rows, &request.source)?;
     let json = if request.erasures {

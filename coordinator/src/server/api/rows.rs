@@ -27,21 +27,21 @@ use crate::state::registry::places::{JurisdictionRow, RegionRow, SiteRow};
 use crate::state::schedule::runs::{HostGroupRow, RunOutcome, RunRow, RunState};
 use crate::state::{Rows, Unreadable, audit, query};
 
-/// The time and conditions at which rows are shown.
+/// The current time and the health of depots and journals, which are needed to convert state rows into API messages.
 pub(super) struct Moment {
     /// Cluster time.
     pub(super) ms: u64,
     /// Cluster time together with the other clocks that retention depends on.
     pub(super) time: strongroom_retention::guard::Now,
-    /// This member's wall clock, which also advances while nothing commits.
+    /// This member's wall clock. Unlike cluster time, it advances even while no log entries commit.
     pub(super) wall: WallTime,
     pub(super) depots: DepotConditions,
-    /// `None` in a stopped room.
+    /// The status of the sources' journals. `None` in a stopped room.
     pub(super) journals: Option<crate::server::journals::JournalView>,
 }
 
 impl Moment {
-    /// The time since an event, by whichever clock gives the greater age.
+    /// Returns the age of an event by cluster time or by the wall clock, whichever is greater.
     pub(super) fn age_ms(&self, cluster_ms: u64, wall: WallTime) -> u64 {
         let by_wall = u64::try_from(self.wall.0.saturating_sub(wall.0) / 1_000).unwrap_or(0);
         self.ms.saturating_sub(cluster_ms).max(by_wall)
@@ -158,7 +158,7 @@ pub(super) fn depot_names(rows: &Rows, depots: impl IntoIterator<Item = DepotId>
     depots.into_iter().map(name).collect()
 }
 
-/// The names of the depots that hold all of a snapshot: the reachable ones, and the others.
+/// Returns the names of the depots that hold a complete copy of a snapshot, as (reachable, unreachable).
 pub(super) fn places(
     rows: &Rows,
     snapshot: &SnapshotId,
@@ -177,7 +177,8 @@ fn comparison(rows: &Rows, row: &SnapshotRow) -> Result<String, Unreadable> {
     Ok(suspects::state(rows, row.source)?.assess(row.facts.sequence).word().to_owned())
 }
 
-/// The wall time of the audit event at a cluster time. It can't be calculated: cluster time stops in an outage.
+/// Finds the wall time for a cluster time, by searching for an audit event with that cluster time. The wall time can't
+/// be calculated, because cluster time stops during an outage.
 fn wall_time_at(rows: &Rows, cluster_ms: u64) -> Option<WallTime> {
     let (mut low, mut high) = (0, audit::head(rows).ok()?.size.0);
     while low < high {

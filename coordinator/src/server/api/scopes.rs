@@ -1,4 +1,4 @@
-//! Hides out-of-scope sources from operators whose roles are limited.
+//! Filters replies for operators whose roles are limited to certain sources, so that they see only those sources.
 
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;

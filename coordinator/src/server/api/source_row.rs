@@ -1,4 +1,4 @@
-//! A source as the API shows it: its registration, its current protection, and its moves.
+//! A source as the API shows it: its registration, its current protection, and its moves between agents.
 
 use strongroom_core::id::{RunId, SourceId};
 use strongroom_proto::operators::v1 as wire;
@@ -16,8 +16,8 @@ use crate::state::registry::sources::{RetiredRow, SourceFacts, SourceRow};
 use crate::state::schedule::source_move::{CurrentMove, MoveRow};
 use crate::state::{Rows, Unreadable, query, retention};
 
-/// Maximum recent snapshots searched for a protected one, to keep a page fast. A source with none among them needs
-/// attention, and is shown as if it had never been protected.
+/// How many of a source's newest snapshots are searched for a protected one. The limit keeps listings fast. If none of
+/// them is protected, the source needs attention anyway, and is shown as if it had never been protected.
 const SNAPSHOTS_SEARCHED_MAX: usize = 64;
 
 fn facts(facts: &SourceFacts) -> wire::SourceFacts {
@@ -130,14 +130,15 @@ pub(super) fn removed(
     })
 }
 
-/// The history of a removed source's journal, which reports need.
+/// Returns the journal history of a removed source as JSON. Reports still need that history after the source is
+/// removed.
 fn former_journal(rows: &Rows, id: SourceId) -> Result<Vec<u8>, Unreadable> {
     let history = crate::state::catalog::retention::journal::history(rows, id)?;
     let status = JournalStatus { state: JournalState::Stopped, history, ..JournalStatus::default() };
     Ok(status.history.enabled.and_then(|_| serde_json::to_vec(&status).ok()).unwrap_or_default())
 }
 
-/// A row with only the id and the moves.
+/// Returns a `SourceRow` in which only the source's id and the fields about its moves between agents are set.
 fn moves(rows: &Rows, id: SourceId, now_ms: u64) -> Result<wire::SourceRow, Unreadable> {
     let MoveRow { former_signers, former_agent, current } = query::source_moves(rows, &id)?.unwrap_or_default();
     let state = |it: CurrentMove| wire::MoveState {
@@ -168,10 +169,10 @@ fn moves(rows: &Rows, id: SourceId, now_ms: u64) -> Result<wire::SourceRow, Unre
 
 /// The ages of the newest complete snapshots.
 struct SnapshotAges {
-    /// Age of the newest snapshot that reachable depots protect.
+    /// The age of the newest snapshot that is protected, counting only the copies on reachable depots.
     protected_ms: Option<u64>,
-    /// Age of the newest snapshot that has all its copies, at least one of them reachable. An outage of another copy
-    /// does not breach the RPO.
+    /// The age of the newest snapshot that has all its required copies, at least one of them on a reachable depot. That
+    /// snapshot can be restored, so an outage of the other depots does not breach the RPO.
     restorable_ms: Option<u64>,
 }
 

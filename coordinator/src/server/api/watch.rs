@@ -75,7 +75,7 @@ trait Watcher: Send + 'static {
 }
 
 impl Watches {
-    /// Watches the deny-list after a version.
+    /// Streams the changes to the deny-list that are newer than `after_version`.
     pub(super) fn denials(
         &self,
         engine: Engine,
@@ -139,7 +139,8 @@ async fn run_watch<L: Watcher>(
                 look = again;
                 seen
             }
-            // The watch's state was dropped with the rejected request. The client resumes from its own position.
+            // The engine dropped the poll request, and with it the watcher's state, so the stream must end. The client
+            // can resume from the last position that it received.
             Err(EngineError::Overloaded) => {
                 drop(sender.send(Err(Status::unavailable("the member is overloaded"))).await);
                 return;
@@ -177,7 +178,7 @@ async fn run_watch<L: Watcher>(
     }
 }
 
-/// The status that ends a stream, with the encoded failure as its details.
+/// Converts a failure into the gRPC status that ends a watch stream. The status details hold the encoded failure.
 fn status(failure: &Failure) -> Status {
     let code = match failure.code.as_str() {
         "forbidden" => Code::PermissionDenied,

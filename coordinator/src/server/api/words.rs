@@ -46,7 +46,7 @@ macro_rules! words {
 }
 
 words! {
-    /// The API name of the role that a token enrols.
+    /// The API name of the role with which a join token's bearer is enrolled.
     join_role_word, join_role: JoinRole {
         JoinRole::Agent = "agent", JoinRole::Depot = "depot", JoinRole::Member = "member",
         JoinRole::Operator = "operator",

@@ -183,7 +183,7 @@ fn a_closed_list_denies_all_peers_until_the_next_refresh() {
     assert!(!watch.current().is_denied(&other, &serial));
     denials.close(RefreshError::Busy);
     assert!(watch.current().is_denied(&other, &serial));
-    // The next refresh reopens the list even though it finds nothing new.
+    // The next successful refresh stops denying all peers, even though it finds no new entries.
     denials.note(&[]).unwrap();
     denials.publish().unwrap();
     assert!(!watch.current().is_denied(&other, &serial));

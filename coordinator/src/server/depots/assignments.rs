@@ -27,13 +27,14 @@ use crate::state::{Rows, Unreadable, query, residency};
 /// Sources examined per page. Each costs a few hundred row reads.
 const PAGE_SOURCES: usize = 64;
 
-/// A depot's request.
+/// A depot's request for the list of sources that it must store or verify.
 struct Query {
     depot: DepotId,
     own: DepotRow,
     is_for_verification: bool,
     conditions: DepotConditions,
-    /// The start of the sample of packs. It differs for each request, so that every pack is eventually checked.
+    /// The pack id at which to start sampling for packs that lack a receipt from this depot. It differs for each
+    /// request, so that every pack is eventually checked.
     from: PackId,
 }
 
@@ -73,7 +74,8 @@ impl Query {
         })
     }
 
-    /// The entry for a source, if the depot has confirmed any of its manifests.
+    /// Returns the depot's assignment to verify a source, if the depot has confirmed that it stores any of the source's
+    /// manifests.
     fn stored(&self, rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Option<Charge>, Unreadable> {
         if !confirming(rows, source)?.contains(&self.depot) {
             return Ok(None);
@@ -82,8 +84,9 @@ impl Query {
         Ok(Some(Charge { confirmed: confirmed_by(rows, source, self.depot, charge.newest)?, ..charge }))
     }
 
-    /// The entry for a source, if it is assigned to the depot. If the cluster may have lost snapshots of the source,
-    /// every depot that is compliant and not lost gets the entry too.
+    /// Returns the depot's assignment for a source, if the depot is chosen to store that source. If the coordinator's
+    /// catalog may have lost snapshots of the source, every compliant depot that is not marked as lost gets an
+    /// assignment too.
     fn assigned(
         &self,
         depots: &ActiveDepots,
@@ -105,7 +108,8 @@ impl Query {
         let charge = describe(rows, source, row)?;
         Ok(Some(Charge {
             is_uncounted: is_chosen && lacks_receipts(rows, source, depot, own)?,
-            // A depot that was once marked as lost only signs for packs that it has read again.
+            // Don't request missing receipts from a depot that was once marked as lost (`generation > 0`). Such a depot
+            // signs receipts only for packs that it has read again.
             unsigned: if own.generation == 0 { unsigned(rows, source, depot, self.from)? } else { Vec::new() },
             unconfirmed: if is_chosen { unconfirmed(rows, source, depot, charge.newest)? } else { Vec::new() },
             is_elsewhere: !is_chosen,
@@ -115,11 +119,12 @@ impl Query {
         }))
     }
 
-    /// The other reachable depots that may hold any of a source's data, those that are known to be up first.
+    /// Returns the other reachable depots that may hold any of a source's data. Depots that are known to be up come
+    /// first.
     fn holders(&self, rows: &Rows, source: SourceId, mut all: BTreeSet<DepotId>) -> Result<Vec<Holder>, Unreadable> {
         all.extend(holders_of(rows, source)?.into_iter().map(|(id, _)| id).chain(confirming(rows, source)?));
         if rows.get::<Journals>(&source)?.is_some() {
-            // Segments have no receipts, but inventories count them.
+            // Journal segments have no receipts, so use the depots' inventories to find the depots that may hold them.
             let holdings = residency::holdings(rows, source)?;
             all.extend(holdings.into_iter().filter(|(_, it)| it.removed.is_none()).map(|(id, _)| id));
         }
@@ -145,7 +150,7 @@ impl Query {
     }
 }
 
-/// The parts of a source's entry that are the same for all depots.
+/// Builds the fields of a source's assignment that are the same for all depots.
 fn describe(rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Charge, Unreadable> {
     let welcome = welcome(rows, source, &row.facts)?;
     Ok(Charge {

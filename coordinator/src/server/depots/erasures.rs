@@ -1,4 +1,5 @@
-//! Imports from a depot the erasures and withdrawals that a recovered cluster lacks.
+//! After the cluster was recovered from an older state, imports the erasures and the withdrawals of erasures that only
+//! a depot still knows.
 
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::SourceId;
@@ -23,11 +24,13 @@ impl DepotService {
         let source = SourceId(fixed(&request.source, "a source's id")?);
         let entries: Vec<ErasureEntry> =
             serde_json::from_slice(&request.report).map_err(|_| rejected("malformed", "the erasures are not valid"))?;
-        // Accept the list only after a recovery. It is unsigned, so a depot could use it to withdraw any erasure.
+        // Accept a depot's list of erasures only after a cluster recovery. The list is unsigned, so a depot could use
+        // it to withdraw any erasure.
         if !look(&self.engine, move |rows| was_recovered(rows, source).map(Ok)).await? {
             return Err(rejected("missing", "the cluster was never recovered, so it takes no erasures from a depot"));
         }
-        // This feature level was enabled before the state was lost, or there would be no erasure.
+        // The depot knows an erasure, which proves that `GOVERNANCE` was enabled before the cluster lost its state.
+        // Enable that feature level again.
         ensure_implicitly(&self.engine, self.members.as_deref(), FeatureLevel::GOVERNANCE).await?;
         let mut last = Done::default();
         for entry in entries {

@@ -48,8 +48,9 @@ impl DepotService {
         Ok(HeartbeatReply { needs_verification, ..reply })
     }
 
-    /// Starts a new generation of an active depot, which then signs again for each pack that it can read in full. The
-    /// session makes the two steps idempotent on a retry. A depot in another state is left to the operator.
+    /// Invalidates an active depot's receipts, by marking the depot as lost and then as active again. The depot then
+    /// signs new receipts for the packs that it can read in full. `session` makes the two steps idempotent on a retry.
+    /// A depot that is not active is left to the operator.
     async fn invalidate_receipts(&self, depot: DepotId, session: ClientSession) -> Result<(), Failure> {
         ask(&self.engine, system_request(OpenSession { session }.into())).await?;
         let steps = [(DepotState::Active, DepotState::Lost), (DepotState::Lost, DepotState::Active)];

@@ -12,7 +12,8 @@ use crate::server::requests::{ask, look, sessionless};
 use crate::state::keys::{self, KeySets, ReportKeys};
 use crate::state::{Rows, Unreadable};
 
-/// The update of a source's keyring as JSON; empty if there is none, or the depot `unless_at` has applied it.
+/// Returns the update of a source's keyring as JSON. The result is empty if there is no update, or if the depot
+/// `unless_at` has already applied it.
 pub(super) fn update(
     rows: &Rows,
     source: SourceId,
@@ -28,7 +29,8 @@ impl DepotService {
             serde_json::from_slice(report).map_err(|_| rejected("malformed", "the report is not valid"))?;
         self.registered(peer).await?;
         let depot = DepotId(peer.id.subject.0);
-        // A stored keyring proves that all members know the command.
+        // If the state has a keyring, all members support the `ReportKeys` command, so no feature level check is
+        // needed.
         let set = look(&self.engine, move |rows| rows.get::<KeySets>(&report.domain).map(Ok)).await?;
         if set
             .ok_or_else(|| rejected("missing", "the key domain has no signed keyring"))?

@@ -66,8 +66,8 @@ impl DepotService {
         let ReleaseCopiesRequest { first, last, .. } = request;
         let may_release = look(&self.engine, move |rows| {
             Ok(Ok(if residency::may_remove(rows, source, depot, &conditions)? {
-                // Check before proposing: the depot retries until other depots hold all required copies, and those
-                // retries must not fill the log with rejections.
+                // Check before proposing `ReleaseCopies`. The depot repeats its request until other depots hold all
+                // required copies, and those retries must not fill the Raft log with rejected commands.
                 last.saturating_sub(first) < RELEASED_MAX && is_replaced(rows, source, first, last)?
             } else {
                 rows.get::<Tracked>(&source)?.is_some()
@@ -81,8 +81,8 @@ impl DepotService {
         Ok(done(ask(&self.engine, sessionless(command.into(), peer)?).await?))
     }
 
-    /// Performs a read only if the source's retention has been changed before, which proves that all members support
-    /// the retention commands.
+    /// Runs `read` only if a retention command has been applied to the source before. That proves that all members
+    /// support the retention commands.
     async fn once_tracked<T: Send + 'static>(
         &self,
         source: SourceId,

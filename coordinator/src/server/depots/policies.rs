@@ -19,9 +19,10 @@ use crate::state::registry::policies::ReportPolicy;
 use crate::state::registry::sources::SourceFacts;
 use crate::state::{Rows, Unreadable, query, residency};
 
-/// Sources per page. A policy lock may be tens of kilobytes.
+/// The number of sources per page of policies. It is small, because each source's policy lock may be tens of kilobytes.
 const PAGE_SOURCES: usize = 16;
-/// The size of keyrings at which a page ends early. A depot accepts replies of 4 MiB.
+/// A page of policies ends early once its keyrings add up to this many bytes, because a depot accepts replies of at
+/// most 4 MiB.
 const PAGE_KEYRING_BYTES: usize = 2 << 20;
 
 /// The next page of registered and removed sources, merged in id order.
@@ -34,7 +35,7 @@ fn sources(rows: &Rows, after: Option<&SourceId>) -> Result<Vec<(SourceId, Sourc
     Ok(all)
 }
 
-/// Adds the source's policy for a depot.
+/// Returns `welcome` with the source's policy added, as it applies to `depot`.
 pub(super) fn with_policy(
     rows: &Rows,
     source: SourceId,

@@ -1,7 +1,7 @@
 //! Recovers from depots the manifest heads that the cluster has lost.
 //!
-//! A head is proposed only if its depot is not marked as lost and it is signed with the source's key. The state machine
-//! decides whether the head is needed.
+//! A head is proposed only if it is signed with the source's key, and the depot that sent it is not marked as lost. The
+//! state machine decides whether the head is needed.
 
 use strongroom_core::id::DepotId;
 use strongroom_core::manifest::ManifestHead;
@@ -40,8 +40,8 @@ impl DepotService {
         Ok(done)
     }
 
-    /// Skips the gap before a full snapshot that is not the next in sequence. A depot sends such a head only if it has
-    /// pruned the snapshots in the gap.
+    /// If `next` is a full snapshot that does not directly follow the catalog's newest snapshot, makes the catalog skip
+    /// the sequence numbers in between. A depot sends such a head only if it has pruned the snapshots in that gap.
     async fn skip_gap(&self, peer: &PeerIdentity, next: &ManifestHead) -> Result<(), Failure> {
         let Some(skip) = SkipCollected::before(next, false).filter(|_| next.restarts_packs) else { return Ok(()) };
         let has_gap = look(&self.engine, move |rows| {
@@ -49,7 +49,8 @@ impl DepotService {
             Ok(Ok(newest < skip.last && may_be_regained(rows, skip.source)?))
         });
         if has_gap.await? {
-            // The command's feature level was enabled before the state was lost, or nothing would have been pruned.
+            // The depot has pruned snapshots, which proves that this command's feature level was enabled before the
+            // cluster lost its state. Enable the level again.
             let command = Command::from(skip);
             ensure_implicitly(&self.engine, self.members.as_deref(), command.feature_level()).await?;
             ask(&self.engine, sessionless(command, peer)?).await?;

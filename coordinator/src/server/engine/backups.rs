@@ -1,7 +1,8 @@
 //! Counts, per source, the runs that this member started and finished as leader.
 //!
-//! A request is classified before it is proposed, because only its outcome comes back. Each member counts only its own
-//! proposals, so the sum over all members is the cluster's total.
+//! Whether a request starts or finishes a run is determined before it is proposed, because the answer contains only the
+//! outcome, not the request. Each member counts only its own proposals, so the sum over all members is the cluster's
+//! total.
 
 use std::collections::BTreeMap;
 

@@ -30,7 +30,8 @@ struct Counts {
     flushed: MonotonicTime,
 }
 
-/// Limit on the per-member snapshot counters. A cluster never has this many members at once.
+/// The maximum number of counters for Raft snapshot transfers, which are kept per recipient and result. A cluster never
+/// has this many members at once.
 const MEMBERS_COUNTED_MAX: usize = 256;
 
 impl EngineCounters {
@@ -80,7 +81,7 @@ impl EngineCounters {
         }
     }
 
-    /// Counts a completed or failed snapshot transfer to a member.
+    /// Counts a completed or failed Raft snapshot transfer to a member.
     pub(super) fn sent(&self, to: MemberId, is_done: bool) {
         let result = if is_done { "done" } else { "failed" };
         let mut counts = self.counts();
@@ -104,7 +105,7 @@ impl EngineCounters {
         self.counts().leader_changes
     }
 
-    /// The number of state snapshots sent, by member and result.
+    /// The number of Raft snapshots sent, by recipient and result.
     pub fn snapshots(&self) -> BTreeMap<(MemberId, &'static str), u64> {
         self.counts().snapshots.clone()
     }
@@ -120,7 +121,7 @@ impl EngineCounters {
     }
 }
 
-/// The family of a command: the first word of its action.
+/// Returns a command's family for metrics: the part of its action name before the dot, such as `run` for `run.start`.
 pub(super) fn family(action: &'static str) -> &'static str {
     action.split_once('.').map_or(action, |(family, _)| family)
 }

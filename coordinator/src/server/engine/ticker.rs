@@ -21,8 +21,8 @@ impl Ticker {
         Self { length, next: now }
     }
 
-    /// Consumes a tick if one is due. One missed tick is made up; if more were missed, the thread stalled and the grid
-    /// restarts.
+    /// Consumes a tick if one is due. A single missed tick is delivered late. If more were missed, the thread has
+    /// stalled, so they are skipped and the schedule restarts from `now`.
     pub(super) fn take_due_tick(&mut self, now: MonotonicTime) -> bool {
         if now < self.next {
             return false;

@@ -1,4 +1,4 @@
-//! Converts the details of an enrolment from their wire form into their state form.
+//! Converts the details of an enrolment from the gRPC message into the state machine's types.
 //!
 //! Derives the new identity from the token and the request, and rejects a request that does not match the token's
 //! purpose. An operator or a re-enrolling host gets its registered identity. Every other identity is built from the id
@@ -57,7 +57,7 @@ pub(super) fn name_of(
     Ok(SpiffeId { trust_domain: trust_domain.clone(), region, role, subject })
 }
 
-/// Builds the enrolment, if the token is for the requested role.
+/// Builds the `Enrolment` that the state machine records. Fails unless the join token is for the requested role.
 pub(super) fn enrolment_of(joins: Joins, verified: &VerifiedToken, name: &SpiffeId) -> Result<Enrolment, Failure> {
     let subject = Subject::new(&name.to_string());
     let subject = subject.map_err(|error| refused("malformed", &error.to_string()))?;

@@ -11,7 +11,8 @@ use std::time::Duration;
 use strongroom_platform::clock::MonotonicTime;
 use strongroom_platform::transport::Origin;
 
-/// Maximum refusals per address and minute. A host retries four times a second until all members know a new token.
+/// Maximum refused enrolment attempts per address and minute. An honest host can be refused too: it retries four times
+/// a second until all members know its new join token.
 const REFUSALS_MAX: u32 = 64;
 /// How long refusals are remembered.
 const WINDOW: Duration = Duration::from_mins(1);

@@ -76,7 +76,7 @@ impl World {
         row.unwrap().unwrap().unwrap().state
     }
 
-    /// The service of a member whose issuer was certified `certified_before` ago.
+    /// The enrolment service of a member whose issuer certificate was signed `certified_before` ago.
     fn service(&self, certified_before: std::time::Duration) -> EnrolmentService {
         let at = WallTime(NOON.0 - i64::try_from(certified_before.as_micros()).unwrap());
         let root = RootAuthority::found(&"test.example".parse().unwrap(), at, &SimEntropy::from_seed(1)).unwrap();
@@ -162,7 +162,7 @@ async fn a_token_spent_without_a_certificate_serves_the_same_key_and_is_not_spen
     let agent = strongroom_core::id::AgentId([5; 16]);
     let enrolment = Enters::Agent(NewAgent { agent, name: Name::new("web-1").unwrap(), subject });
     let key = KeyDigest(checked.key_digest());
-    // The member that spent the token stopped before it committed the certificate.
+    // Simulate a member that marked the join token as spent, but stopped before it committed the host's certificate.
     world.done(SpendToken { token: TOKEN, secret_hash: SecretHash(secret_hash(&SECRET)), key, enrolment }).await;
     let service = world.service(LIFE / 2);
     let (first, second) = (enrol(&service, &host).await.unwrap(), enrol(&service, &host).await.unwrap());

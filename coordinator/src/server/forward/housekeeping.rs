@@ -1,8 +1,8 @@
 //! The closed set of commands that a member may send to the leader on its own behalf.
 //!
 //! Also defines which members may send each command. A member never forwards requests from operators, agents or depots.
-//! They are redirected to the leader, which authorises them by the identity on their own connection. So a member can
-//! never act as another peer.
+//! Those callers are redirected to the leader, which authorises them by the identity on their own connection. So a
+//! member can never act as another peer.
 
 use crate::id::MemberId;
 use crate::state::audit::incidents::ReportIncident;
@@ -15,11 +15,11 @@ use crate::state::{Command, Configuration};
 /// A command that a member may send to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Housekeeping {
-    /// Opens a session for the other commands.
+    /// Opens the client session in which the member sends its other commands.
     OpenSession(OpenSession),
     /// Records a certificate that the member's issuer has signed.
     IssueCertificate(IssueCertificate),
-    /// Spends a token whose secret was presented to the member.
+    /// Marks a join token as used, after an enrolling peer has presented the token's secret to the member.
     SpendToken(SpendToken),
     /// Records that the member has started.
     MemberBooted(MemberBooted),
@@ -43,8 +43,8 @@ impl Housekeeping {
         })
     }
 
-    /// Whether a member may send the command in this configuration. A non-member may send nothing, a learner may not
-    /// enrol peers or issue certificates, and a member may only report its own start or addresses.
+    /// Whether a member may send the command under this Raft membership configuration. A non-member may send nothing, a
+    /// learner may not enrol peers or issue certificates, and a member may only report its own start or addresses.
     pub fn may_come_from(&self, member: MemberId, configuration: &Configuration) -> bool {
         match self {
             Self::OpenSession(_) | Self::ReportIncident(_) => configuration.has(member),

@@ -24,7 +24,7 @@ struct SessionState {
     in_flight: BTreeSet<u64>,
 }
 
-/// A sequence number, which counts as in flight until it is dropped.
+/// The sequence number of one request. The request counts as in flight until this value is dropped.
 pub(super) struct Number<'a> {
     numbers: &'a Numbers,
     session: ClientSession,
@@ -33,7 +33,8 @@ pub(super) struct Number<'a> {
 }
 
 impl Numbers {
-    /// Returns the session, and whether it is open. If there is none, creates it with `draw`.
+    /// Returns the client session's id, and whether the cluster has opened the session. If there is no session yet,
+    /// `draw` generates an id.
     pub(super) fn session<E>(
         &self,
         draw: impl FnOnce() -> Result<ClientSession, E>,
@@ -85,7 +86,7 @@ impl Number<'_> {
         (self.session, Sequence(self.sequence))
     }
 
-    /// No outcome below this number will be requested again.
+    /// The sequence number below which this process will never ask for a request's outcome again.
     pub(super) const fn acknowledged_below(&self) -> Sequence {
         Sequence(self.acknowledged_below)
     }

@@ -13,10 +13,11 @@ use crate::state::audit::incidents::ReportIncident;
 use crate::state::base::text::Reason;
 
 const WINDOW: Duration = Duration::from_hours(1);
-/// Maximum distinct incidents counted per caller. Further ones share one count.
+/// Maximum distinct incidents counted per caller. All further incidents from that caller share one overflow counter.
 const DISTINCT_MAX: usize = 256;
 
-/// The key that identifies repeats of an incident; `None` for those that share the overflow count.
+/// The key that identifies repeats of an incident. Once a caller has `DISTINCT_MAX` distinct incidents, its further
+/// incidents share the key `None`.
 type IncidentKey = Option<(IncidentKind, Suspect, Reason)>;
 
 /// Incident counts by calling host.
@@ -27,7 +28,8 @@ pub(super) struct Repeats {
 }
 
 impl Repeats {
-    /// Counts an incident. Returns the count if this occurrence is to be recorded.
+    /// Counts an incident. Returns the count if it is a power of two, since only those occurrences go into the audit
+    /// log.
     pub(super) fn count(&mut self, caller: Suspect, seen: &ReportIncident, now: MonotonicTime) -> Option<u64> {
         if self.since.is_none_or(|since| now.since(since) >= WINDOW) {
             *self = Self { since: Some(now), counts: BTreeMap::new() };

@@ -16,7 +16,7 @@ use tower::Service;
 use super::IncidentService;
 use crate::state::base::text::Reason;
 
-/// The refusal codes that can't result from an accident.
+/// The refusal codes that an honest host can't cause by accident, and that therefore count as incidents.
 const SUSPICIOUS_CODES: [&str; 9] = [
     "not-yours",
     "bad-head",
@@ -75,8 +75,8 @@ where
     }
 }
 
-/// The incident that a response indicates. Only existing methods give such responses, so the reason contains no text
-/// chosen by the caller.
+/// The incident that a response indicates, if any. The reason includes the method name from `path`. Only methods that
+/// exist give such responses, so a caller can't inject its own text.
 fn noticed<B>(path: &str, response: &http::Response<B>) -> Option<(IncidentKind, Reason)> {
     let is_denied = Status::from_header_map(response.headers()).is_some_and(|it| it.code() == Code::PermissionDenied);
     let denied = is_denied.then_some(DetectedIncident(IncidentKind::RefusedCall, "wrong-role"));

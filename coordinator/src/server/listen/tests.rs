@@ -75,7 +75,8 @@ async fn a_connection_over_the_limit_is_refused_and_can_retry() {
         there.push(in_time(connect(address.clone(), Arc::clone(&agent))).await.unwrap());
         here.push(in_time(hosts.next()).await.unwrap().unwrap());
     }
-    // If the `GOAWAY` arrives first, the request is cancelled unsent. Only a request in flight gets the reason.
+    // Retry while the `GOAWAY` arrives before the request is sent, which just cancels the request. Only a request in
+    // flight fails with the `GOAWAY`'s message.
     let refused = wait::poll_async(LIMIT, async || {
         let channel = in_time(dial(&address, Arc::clone(&agent))).await.unwrap();
         let refused = in_time(OperatorsClient::new(channel).status(StatusRequest {})).await.unwrap_err();
@@ -120,7 +121,8 @@ async fn an_authenticated_peer_releases_its_handshake_slot() {
         let coming = tokio::spawn(connect(address.clone(), Arc::clone(&agent)));
         let (stream, from) = in_time(listener.accept()).await.unwrap();
         let welcomed = Arc::clone(&dispatcher).handle_connection(stream, Origin::of(from.ip()));
-        // Shorter than the time for which a connection waits to be served.
+        // Wait less than `DELIVERY_TIMEOUT`, so that the test fails if the handshake has to wait for a queued
+        // connection to time out.
         tokio::time::timeout(DELIVERY_TIMEOUT / 2, welcomed).await.expect("the handshake must not wait for delivery");
         there.push(in_time(coming).await.unwrap().unwrap());
         assert_eq!(open.count(), number);

@@ -4,8 +4,8 @@
 //!   LocalConnector ─ connect ─► in-memory pipe ─► operator, agent, depot and clock services ─► the member's thread
 //! ```
 //!
-//! The services are those of a daemon, and authorise each caller by its identity. Nothing listens, and no scheduler runs.
-//! The member's directory may be opened again once the service is stopped.
+//! These are the same services that a coordinator daemon runs, and they authorise each caller by its identity. No
+//! socket is opened, and no scheduler runs. The member's directory may be opened again once the service is stopped.
 
 use std::io;
 use std::pin::Pin;
@@ -51,7 +51,7 @@ pub use self::LocalConnector as LocalDoor;
 pub const LOCAL_ADDRESS: &str = "local:0";
 /// The buffer size of a pipe in each direction: enough for a few messages of a listing.
 const PIPE_BYTES: usize = 64 * 1024;
-/// Maximum pipes waiting to be served.
+/// Maximum in-memory connections waiting to be served.
 const PIPES_MAX: usize = 4;
 /// The tick interval. Ticks only advance cluster time, since there are no peers to time out.
 const TICK: Duration = Duration::from_millis(50);
@@ -70,7 +70,7 @@ pub struct LocalConnector {
     pipes: mpsc::Sender<io::Result<Pipe>>,
 }
 
-/// The service's end of a pipe.
+/// The server's end of an in-memory connection.
 struct Pipe {
     stream: DuplexStream,
     caller: PeerIdentity,
@@ -130,7 +130,7 @@ impl LocalService {
         Ok(Self { engine, thread, door })
     }
 
-    /// A connector for the service's own caller.
+    /// A connector that authenticates as the `caller` with which the service was started.
     pub fn door(&self) -> LocalConnector {
         self.door.clone()
     }
@@ -154,7 +154,7 @@ impl LocalService {
     /// Like [`Self::stop`], but returns the error if the member had stopped by itself.
     pub async fn finish(self) -> Result<(), LocalError> {
         self.engine.stop().await;
-        // Blocking is brief: the thread has its last input, and waits for at most one worker job.
+        // `join` blocks only briefly: the member's thread has been told to stop, and waits for at most one worker job.
         Ok(self.thread.join().unwrap_or(Err(MemberError::Panicked))?)
     }
 }
@@ -170,7 +170,7 @@ impl Dial for LocalConnector {
     }
 
     async fn dial_member(&self, address: &str, _: &str) -> Result<Channel, DialFailed> {
-        // A pipe always leads to the only member.
+        // Every in-memory connection leads to the cluster's only member, so there is no member identity to check.
         self.dial(address).await
     }
 }

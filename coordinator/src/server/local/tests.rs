@@ -134,7 +134,8 @@ fn slow_acknowledged_changes_survive_any_disk_fault_and_the_member_reopens() {
     let operations = counting.log().len();
     let faults = [Fault::Kill, Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault::SyncFails];
     for (at, fault) in (0..operations).flat_map(|at| faults.map(|fault| (at, fault))) {
-        // Sample the later operations, which are mostly identical writes.
+        // After the first 120 disk operations, inject the fault at only every seventh: the rest are mostly identical
+        // writes.
         if at > 120 && at % 7 != 0 {
             continue;
         }
@@ -189,7 +190,8 @@ fn each_open_signs_the_events_of_earlier_ones() {
     let checkpoint = newest_checkpoint(local.rows()).unwrap().unwrap();
     let trusted = TrustedKeys::new(audit_keys(local.rows()).unwrap().into_iter().map(|row| row.key)).unwrap();
     let covered = checkpoint.verify(&trusted).unwrap().checkpoint().head().size;
-    // The key's registration and two changes are covered; the third change was submitted with the checkpoint.
+    // The audit checkpoint covers the signing key's registration and two changes. The third change was submitted
+    // together with the checkpoint, so it is not covered.
     assert_eq!((covered, audit::head(local.rows()).unwrap().size), (TreeSize(3), TreeSize(4)));
 }
 

@@ -34,7 +34,7 @@ impl LocalView {
         self.0.boot().saturating_sub(1)
     }
 
-    /// Cluster time of the newest entry, in milliseconds.
+    /// Cluster time of the newest applied Raft log entry, in milliseconds.
     pub const fn accrued_ms(&self) -> u64 {
         self.0.accrued_ms()
     }
@@ -44,12 +44,12 @@ impl LocalView {
         self.0.rows()
     }
 
-    /// Whether the digest of all rows matches the stored digest. Reads every row.
+    /// Whether the digest of all state rows matches the stored digest. Reads every row.
     pub fn is_digest_right(&self) -> Result<bool, LocalError> {
         self.0.is_digest_right()
     }
 
-    /// The member, for a service that only reads.
+    /// Unwraps the member, for use by a read-only service.
     pub(super) fn into_member(self) -> LocalMember {
         self.0
     }

@@ -1,4 +1,4 @@
-//! Tests which peers and snapshots a member accepts.
+//! Tests which peers and Raft snapshots a member accepts.
 
 use std::io;
 
@@ -28,7 +28,7 @@ use crate::store;
 const DEADLINE: Duration = Duration::from_secs(30);
 /// The Raft message type of a leader's heartbeat.
 const HEARTBEAT: u32 = 6;
-/// The size of a snapshot's header, which precedes its rows.
+/// The size of a Raft snapshot's header, which precedes the state rows.
 const START_BYTES: usize = 17;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,7 +50,7 @@ async fn a_removed_member_is_refused() {
     admit(&it.engine, &request(1)).await.unwrap();
 }
 
-/// A new member, and the snapshot that its leader sends it.
+/// A new member, and the Raft snapshot that its leader sends it.
 struct SnapshotFixture {
     engine: Engine,
     sim: SimDisk,
@@ -92,7 +92,7 @@ impl SnapshotFixture {
         Self { engine, sim, disk, leader, client, envelope, bytes }
     }
 
-    /// Sends an envelope and then the bytes in parts, and returns the result.
+    /// Sends a Raft snapshot (the envelope, then `bytes` in chunks), and returns the result.
     async fn send(&mut self, envelope: Envelope, bytes: &[u8]) -> Result<(), Code> {
         let pieces = bytes.chunks(1_000).map(|piece| Part::Bytes(piece.to_vec().into()));
         let parts: Vec<_> = std::iter::once(Part::Envelope(envelope)).chain(pieces).collect();
@@ -119,13 +119,13 @@ impl SnapshotFixture {
         dirs.iter().flat_map(|dir| self.disk.list(dir).unwrap()).map(|entry| entry.len).sum()
     }
 
-    /// Waits until the member's directory holds only its own state.
+    /// Waits until the transfer's temporary files are gone, and only the member's current state remains.
     async fn wait_for_cleanup(&self) {
         wait::until_async("the removal of the partial state", async || self.disk.list(store::DIR).unwrap().len() <= 1)
             .await;
     }
 
-    /// Waits until the member has installed the snapshot.
+    /// Waits until the member has installed the Raft snapshot.
     async fn wait_until_installed(&self) {
         let (mut applied, index) = (self.engine.applied(), LogIndex(self.facts().index));
         let installed = applied.wait_for(|applied| *applied == index);
@@ -215,7 +215,7 @@ async fn a_snapshot_that_expands_into_the_spare_space_is_abandoned() {
     let envelope = Envelope { content, ..fixture.envelope.clone() };
     let mut incoming = Incoming::begin(&fixture.disk, share, envelope, 0).unwrap();
     incoming.take(&bytes).unwrap();
-    // The rows would fit on the disk, but not without using the reserved spare space.
+    // The Raft snapshot's state rows would fit on the disk, but not without using the reserved spare space.
     fixture.sim.set_capacity(fixture.used() + SPARE_BYTES + 8 * 1024 * 1024);
     assert!(matches!(incoming.stage(), Err(StageError::Disk(DiskError::NoSpace { .. }))));
     fixture.wait_for_cleanup().await;
@@ -245,7 +245,8 @@ async fn a_snapshot_refused_for_lack_of_space_is_accepted_later() {
     let mut fixture = SnapshotFixture::new().await;
     let (envelope, bytes) = (fixture.envelope.clone(), fixture.bytes.clone());
     let used = fixture.used();
-    // First no space for the received bytes; then enough for them, but not for the unpacked rows.
+    // In the first round, the disk has no space for the received Raft snapshot. In the second, the snapshot fits, but
+    // the state rows unpacked from it don't.
     for spare in [0, bytes.len() as u64 + 4_096] {
         fixture.sim.set_capacity(used + spare);
         assert_eq!(fixture.send(envelope.clone(), &bytes).await, Err(Code::Unavailable), "{spare} bytes to spare");

@@ -1,4 +1,4 @@
-//! The functions of earlier releases. The product does not use them.
+//! Public functions kept for compatibility with earlier releases. Strongroom itself does not use them.
 
 use tonic::service::Routes;
 

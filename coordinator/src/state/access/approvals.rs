@@ -11,7 +11,7 @@ use crate::state::base::text::Subject;
 use crate::state::registry::access::{AccessSettings, Approvals, Explanations, RequestParts};
 use crate::state::registry::operators::{OperatorIdentities, Operators, registered};
 
-/// Maximum number of open requests.
+/// Maximum number of open approval requests.
 pub(crate) const APPROVALS_MAX: usize = 64;
 
 fn lifetime_ms(cx: &Context<'_>) -> Result<u64, Fault> {
@@ -23,7 +23,7 @@ fn caller(cx: &Context<'_>) -> Result<Person, Fault> {
     Ok(Person { name: name.to_string(), identity: row.subject.to_string() })
 }
 
-/// The request with this id, unless it has expired.
+/// The approval request with this id, unless it has expired.
 fn open(cx: &Context<'_>, id: u64) -> Result<Option<Approval>, Fault> {
     let lifetime_ms = lifetime_ms(cx)?;
     Ok(cx.change.get::<Approvals>(&id)?.filter(|it| it.left_ms(lifetime_ms, cx.now_ms) > 0))
@@ -40,14 +40,15 @@ fn may_approve(cx: &Context<'_>, person: &Person) -> Result<bool, Fault> {
     Ok(cx.change.get::<Operators>(&name)?.is_some_and(|row| row.roles.iter().any(|role| role.approves())))
 }
 
-/// Whether an operator is the person who made a request, under any name.
+/// Whether `operator` is the person who filed an approval request. One person may be registered as several operators.
 fn is_requester(cx: &Context<'_>, request: &Approval, operator: &Person) -> Result<bool, Fault> {
     Ok(operator.identity == request.requester.identity
         || (cx.has_level(FeatureLevel::GOVERNANCE)?
             && Staff::read(cx)?.is_one_person(&operator.name, &request.requester.name)))
 }
 
-/// The caller's request with this id, if it is open and its approver, if any, may still approve it.
+/// Returns the approval request with this id, if the caller filed it and it has not expired. An approved request is
+/// returned only if its approver is still allowed to approve it.
 fn own(cx: &Context<'_>, id: u64) -> Result<Option<Approval>, Fault> {
     let Some(approval) = open(cx, id)?.filter(|it| it.requester.identity == cx.actor.as_str()) else { return Ok(None) };
     let is_valid = match &approval.approver {
@@ -57,7 +58,7 @@ fn own(cx: &Context<'_>, id: u64) -> Result<Option<Approval>, Fault> {
     Ok(is_valid.then_some(approval))
 }
 
-/// Like [`own`], but only if the request has exactly this description.
+/// Returns the caller's approval request as [`own`] does, but only if the request has exactly this description.
 fn matching(cx: &Context<'_>, id: u64, description: &Description) -> Result<Option<Approval>, Fault> {
     Ok(own(cx, id)?.filter(|it| it.description.is_same(description)))
 }
@@ -68,7 +69,8 @@ fn remove(cx: &mut Context<'_>, id: u64) {
     cx.change.remove::<RequestParts>(&id);
 }
 
-/// Consumes the approval of the caller's request, or refuses the request if it has none.
+/// Consumes the approval that the caller has obtained for the described change. Refuses the command if there is no such
+/// approval.
 pub(crate) fn use_approval(cx: &mut Context<'_>, description: &Description) -> Result<(), Fault> {
     let id = description.id(cx.actor.as_str());
     let (id, approver) = if let Some(approver) = matching(cx, id, description)?.and_then(|it| it.approver) {
@@ -81,7 +83,8 @@ pub(crate) fn use_approval(cx: &mut Context<'_>, description: &Description) -> R
     Ok(())
 }
 
-/// Removes a change from an approved combined request of the caller. Returns that request's id and approver.
+/// Consumes the approval for one change from a combined request, which covers several changes. The request must be the
+/// caller's, and approved. Returns the request's id and approver.
 fn use_part(cx: &mut Context<'_>, description: &Description) -> Result<Option<(u64, Person)>, Fault> {
     for (id, mut parts) in cx.change.list_before::<RequestParts>(&[], None, APPROVALS_MAX)? {
         let Some(at) = parts.iter().position(|part| part.is_same(description)) else { continue };
@@ -97,7 +100,7 @@ fn use_part(cx: &mut Context<'_>, description: &Description) -> Result<Option<(u
     Ok(None)
 }
 
-/// Files one request for several changes, unless that request is already open.
+/// Files one approval request for several changes, unless that request is already open.
 pub(super) fn file_combined(cx: &mut Context<'_>, parts: &[Description]) -> Result<(), Fault> {
     let is_line = |it: &Description| it.confidential.is_none() && !it.summary.contains('\n');
     require(!parts.is_empty() && parts.iter().all(is_line), Refusal::Malformed)?;
@@ -110,7 +113,7 @@ pub(super) fn file_combined(cx: &mut Context<'_>, parts: &[Description]) -> Resu
     cx.put::<RequestParts>(&id, &parts.to_vec())
 }
 
-/// Adds a reason or a plan to the caller's request. Neither can change once the request is approved.
+/// Adds a reason or a plan to the caller's approval request. Neither can change once the request is approved.
 pub(super) fn explain(cx: &mut Context<'_>, id: u64, added: &Explanation) -> Result<(), Fault> {
     let request = open(cx, id)?.ok_or(Refusal::Missing(ResourceKind::Request))?;
     require(is_requester(cx, &request, &caller(cx)?)?, Refusal::Forbidden)?;
@@ -126,7 +129,7 @@ pub(super) fn explain(cx: &mut Context<'_>, id: u64, added: &Explanation) -> Res
     )
 }
 
-/// Files the caller's request, unless it is already open.
+/// Files an approval request for the caller, unless the same request is already open.
 pub(crate) fn file_request(cx: &mut Context<'_>, description: Description) -> Result<(), Fault> {
     let id = description.id(cx.actor.as_str());
     if matching(cx, id, &description)?.is_some() {
@@ -139,7 +142,7 @@ pub(crate) fn file_request(cx: &mut Context<'_>, description: Description) -> Re
     cx.put::<Approvals>(&id, &Approval { description, requester, approver: None, since_ms: now_ms, since: cx.wall })
 }
 
-/// Removes the matching requests, and returns the number that remain.
+/// Removes the approval requests for which `is_gone` is true, and returns the number that remain.
 fn remove_where(cx: &mut Context<'_>, is_gone: impl Fn(&Approval) -> bool) -> Result<usize, Fault> {
     let mut all = cx.change.list_before::<Approvals>(&[], None, APPROVALS_MAX)?;
     for (id, _) in all.extract_if(.., |(_, approval)| is_gone(approval)) {

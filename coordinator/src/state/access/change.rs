@@ -1,4 +1,5 @@
-//! The command that changes the settings of access control, decides on requests, and verifies one-time passwords.
+//! The command that changes the settings of access control, approves or rejects approval requests, and verifies
+//! one-time passwords.
 
 use serde::{Deserialize, Serialize};
 use strongroom_access::approval::Confidential;
@@ -16,7 +17,7 @@ use crate::state::base::text::{Name, Subject};
 use crate::state::registry::access::{AccessSettings, Authenticator, Authenticators};
 use crate::state::registry::operators::{OperatorRole, Operators, registered};
 
-/// Maximum size of the confidential part of a request.
+/// Maximum size of the confidential part of an approval request.
 const CONFIDENTIAL_BYTES_MAX: usize = 32 << 10;
 
 /// An operator's access control command.
@@ -91,7 +92,8 @@ fn caller(cx: &Context<'_>) -> Result<Subject, Fault> {
     Ok(registered(cx, cx.actor)?.ok_or(Refusal::Forbidden)?.1.subject)
 }
 
-/// Accepts a one-time password, whose time step must be later than `used`.
+/// Verifies and records a one-time password. To prevent replay, its TOTP time step must be later than `used`, the step
+/// of the last accepted password.
 fn accept(cx: &mut Context<'_>, subject: &Subject, secret: &Secret, code: u32, used: Option<u64>) -> Result<(), Fault> {
     let step = totp::step_of(secret, code, cx.wall).ok_or(Refusal::WrongCode)?;
     require(Some(step) > used, Refusal::UsedCode)?;
@@ -114,7 +116,8 @@ fn configure(cx: &mut Context<'_>, settings: &Settings) -> Result<(), Fault> {
     if settings.needs_approvals {
         people::require_approvers(cx, None)?;
     }
-    // A longer lifetime must not revive an expired approval.
+    // Discard all approval requests when approvals are turned off or their lifetime is raised. A longer lifetime would
+    // otherwise revive expired approvals.
     if !settings.needs_approvals || settings.approval_ms > before.approval_ms {
         approvals::remove_all(cx)?;
     }

@@ -1,4 +1,4 @@
-//! The people behind the registered operators, and the links between their logins.
+//! Determines which registered operators are the same person, from the logins that are linked to them.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::state::base::text::Name;
 use crate::state::registry::access::{AccessSettings, Logins, Scopes};
 use crate::state::registry::operators::{OperatorRow, Operators};
 
-/// Limit for listing operators. At least the number that can be registered.
+/// The row limit for listing operators. It is high enough to list every operator that can be registered.
 pub(super) const OPERATORS_LISTED: usize = 1_024;
 /// Maximum number of logins per operator.
 const LOGINS_MAX: usize = 8;
@@ -44,9 +44,10 @@ impl Staff {
         self.people.count(&self.approvers) >= 2
     }
 
-    /// Whether two operators count as one person. Release 0.2.0 let one person be both required approvers. That
-    /// person's operators count separately until a second person exists, because otherwise no second person could be
-    /// registered.
+    /// Whether two operators count as one person.
+    ///
+    /// Always false while fewer than two distinct people can approve requests. Release 0.2.0 let one person act as both
+    /// required approvers, and that person must still be able to approve the registration of a second person.
     pub(super) fn is_one_person(&self, one: &str, other: &str) -> bool {
         self.people.is_same(one, other) && self.has_two_approvers()
     }

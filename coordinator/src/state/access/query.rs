@@ -37,13 +37,13 @@ pub(crate) fn covers_all(rows: &Rows, scope: &Scope, changes: &[Description]) ->
     Ok(true)
 }
 
-/// Whether a scope covers everything that a request changes.
+/// Whether a scope covers everything that an approval request changes.
 pub(crate) fn covers_request(rows: &Rows, scope: &Scope, id: u64) -> Result<bool, Unreadable> {
     let Some(request) = rows.get::<Approvals>(&id)? else { return Ok(false) };
     covers_all(rows, scope, &rows.get::<RequestParts>(&id)?.unwrap_or_else(|| vec![request.description]))
 }
 
-/// Adds the requests' explanations and the operators' logins to the result of [`describe`].
+/// Adds the approval requests' explanations and the operators' logins to the result of [`describe`].
 pub(crate) fn document(rows: &Rows, caller: &Subject, state: AccessState) -> Result<AccessDocument, Unreadable> {
     let (operators, mut document) = (rows.list::<Operators>(&[], None, OPERATORS_LISTED)?, AccessDocument::default());
     for (name, row) in &operators {
@@ -69,7 +69,7 @@ pub fn needs_totp(rows: &Rows, subject: &Subject, cluster_ms: u64, wall: WallTim
         && !rows.get::<Authenticators>(subject)?.is_some_and(|it| it.is_verified(cluster_ms, wall)))
 }
 
-/// Whether any request is stored, expired or not.
+/// Whether any approval request is stored, expired or not.
 pub fn has_requests(rows: &Rows) -> Result<bool, Unreadable> {
     Ok(!rows.list::<Approvals>(&[], None, 1)?.is_empty())
 }

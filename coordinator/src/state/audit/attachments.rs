@@ -26,7 +26,7 @@ impl Key for AttachmentDigest {
     }
 }
 
-/// The field in an event's object that refers to this attachment.
+/// Formats the `name=digest` text with which an audit event's `object` field refers to the attachment `bytes`.
 pub(crate) fn reference(bytes: &[u8]) -> String {
     format!("{ATTACHMENT_FIELD}={}", blake3::hash(bytes).to_hex())
 }
@@ -35,7 +35,7 @@ pub(crate) fn store(cx: &mut Context<'_>, bytes: &[u8]) -> Result<(), Fault> {
     cx.put::<Attachments>(&AttachmentDigest(blake3::hash(bytes).into()), &bytes.to_vec())
 }
 
-/// The attachment to which an event's object refers.
+/// Looks up the attachment whose digest appears in an audit event's `object` field.
 pub(crate) fn named_in(rows: &Rows, object: &str) -> Result<Option<Vec<u8>>, Unreadable> {
     let digest = field(object, ATTACHMENT_FIELD).and_then(|text| blake3::Hash::from_hex(text).ok());
     digest.map_or(Ok(None), |digest| rows.get::<Attachments>(&AttachmentDigest(digest.into())))

@@ -9,7 +9,8 @@ use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect};
 use crate::state::base::outcome::{Answer, ApplyResult, Refusal, require};
 
-/// The space that remains in an event's object after the source and the attachment's digest.
+/// Maximum length of a disclosure's summary: the space left in an audit event's `object` field after the source id and
+/// the attachment's digest.
 const SUMMARY_BYTES_MAX: usize = 147;
 
 /// Records that a source's data has left its depot, as the operator's client reports it.
@@ -19,9 +20,9 @@ pub struct RecordDisclosure {
     pub source: SourceId,
     /// How the data was disclosed.
     pub kind: DisclosureKind,
-    /// Ids, counts and options.
+    /// An unencrypted summary for the audit event, with only ids, counts and options.
     pub summary: String,
-    /// The target and the records, encrypted; may be empty.
+    /// An encrypted description of where the data went and which records were disclosed; may be empty.
     pub details: Vec<u8>,
 }
 

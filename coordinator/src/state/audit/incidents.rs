@@ -1,4 +1,4 @@
-//! The command that records an incident in the audit log, with the witness as its actor.
+//! The command that records an incident in the audit log, attributed to the party that observed it.
 //!
 //! It changes no other row: one host's report never revokes another host's rights or invalidates a copy.
 

@@ -19,10 +19,12 @@ use crate::state::base::tables;
 use crate::state::base::tables::tables;
 
 const BLOCK_EVENTS: u64 = 256;
-/// A search returns once it has read this many rows, because it runs on the member's thread.
+/// Maximum state rows read for one page of an audit log search. The search runs on the member's thread, and must not
+/// block it for long.
 const SEARCH_ROWS: usize = 512;
 
-/// The actions that recur on a schedule. The stored index depends on this list, so a change needs a feature level.
+/// The audit actions that recur on a schedule. The stored audit log index depends on this list, so changing the list
+/// needs a new feature level.
 const ROUTINE: [&str; 16] = [
     "catalog.state",
     "certificate.issue",
@@ -43,9 +45,9 @@ const ROUTINE: [&str; 16] = [
 ];
 
 tables! {
-    /// The summaries of blocks, by the position of their first event.
+    /// The summary of each block of consecutive audit events, keyed by the position of the block's first event.
     AuditBlocks = AUDIT_BLOCKS: u64 => BlockSummary;
-    /// The number of events in the summarised blocks.
+    /// The number of audit events that the summaries in `AuditBlocks` cover.
     AuditIndexed = AUDIT_INDEXED: () => u64;
 }
 
@@ -54,21 +56,21 @@ tables! {
 pub struct BlockSummary {
     earliest: WallTime,
     latest: WallTime,
-    /// The positions of the events that are not routine.
+    /// The audit log positions of the block's events whose action is not in `ROUTINE`.
     notable: Vec<u64>,
 }
 
-/// One page of a search.
+/// One page of results from a search of the audit log.
 #[derive(Debug, Default)]
 pub(crate) struct Matches {
-    /// Positions and canonical bytes.
+    /// The audit log position and canonical bytes of each matching event.
     pub(crate) events: Vec<(u64, Vec<u8>)>,
     /// The position at which the search continues; `None` at the end of the log.
     pub(crate) next: Option<u64>,
 }
 
-/// Summarises the next block, if it is complete in a log of `size` events. A log that predates the index catches up by
-/// one block per event.
+/// Adds the next block of events to the index, if an audit log of `size` events contains that whole block. This runs
+/// for each appended event, so the index of an older log catches up by one block per event.
 pub(super) fn extend(cx: &mut Context<'_>, size: u64) -> Result<(), Fault> {
     let start = cx.change.get::<AuditIndexed>(&())?.unwrap_or_default();
     let end = start + BLOCK_EVENTS;
@@ -85,7 +87,8 @@ pub(super) fn extend(cx: &mut Context<'_>, size: u64) -> Result<(), Fault> {
     cx.put::<AuditIndexed>(&(), &end)
 }
 
-/// Finds the events that are in a period or are not routine, starting at position `from`.
+/// Searches the audit log from position `from`. Finds all events within `period`, and the events outside it whose
+/// action is not in `ROUTINE`.
 pub(crate) fn find(rows: &Rows, mut from: u64, period: &RangeInclusive<WallTime>) -> Result<Matches, Unreadable> {
     let (size, mut events, mut read) = (super::frontier(rows)?.size().0, Vec::new(), 0);
     while from < size && read < SEARCH_ROWS {

@@ -16,7 +16,7 @@ use crate::state::base::tables;
 /// Failure to read a hash of the audit log.
 #[derive(Debug, thiserror::Error)]
 pub enum HashUnreadable {
-    /// The rows can't be read.
+    /// The state rows can't be read.
     #[error(transparent)]
     Rows(#[from] Unreadable),
     /// The audit log does not reach this position yet.
@@ -27,13 +27,13 @@ pub enum HashUnreadable {
 /// Failure to build the inclusion proof of an event.
 #[derive(Debug, thiserror::Error)]
 pub enum EventUnproven {
-    /// The rows can't be read.
+    /// The state rows can't be read.
     #[error(transparent)]
     Rows(#[from] Unreadable),
     /// There is no such event.
     #[error("the audit log has no event {0} yet")]
     NoEvent(LeafIndex),
-    /// There is no path from the event to the checkpoint.
+    /// The Merkle path from the event to the audit checkpoint's root can't be built.
     #[error(transparent)]
     Path(#[from] ProofError<HashUnreadable>),
 }

@@ -1,4 +1,4 @@
-//! Audits requests that policy denies, aggregating repeats so that a caller can't flood the log.
+//! Audits requests that the access policy denies, aggregating repeats so that a caller can't flood the log.
 //!
 //! ```text
 //!   denied ─► first for this caller and action in this hour? ─ yes ─► an ordinary audit event
@@ -6,9 +6,9 @@
 //!                 └─► counted ──(the hour ends)──► one event with the number of repeats
 //! ```
 //!
-//! Counts become events during apply and by cluster time, so all members record the same events. Every attempt is an
-//! event or part of a count. Callers beyond the tracking limit share one count. A leader stops proposing a request that
-//! is repeated very often; the count is then a lower bound.
+//! Counts are turned into events while Raft log entries are applied, based on cluster time, so all members record the
+//! same events. Every attempt is an event or part of a count. Callers beyond the tracking limit share one count. A
+//! leader stops proposing a request that is repeated very often; the count is then a lower bound.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::RequestDigest;
@@ -21,17 +21,17 @@ use crate::state::base::outcome::{Fault, Outcome, Refusal};
 use crate::state::base::rows::{Key, Rows, Unreadable};
 use crate::state::base::tables::tables;
 
-/// The window within which repeats are aggregated into one event.
+/// The window within which repeats of a denied request are aggregated into one audit event.
 pub const WINDOW_MS: u64 = 60 * 60 * 1_000;
-/// Maximum number of (caller, action) pairs that are counted separately. It exceeds a cluster's number of users, but is
-/// too small to flood the log from many identities.
+/// Maximum number of (caller, action) pairs whose denied requests are counted separately. This is more than a cluster
+/// has users, but low enough that an attacker with many identities can't flood the audit log.
 pub const KEPT_MAX: u64 = 256;
-/// Maximum number of repeats that a leader proposes per window, for each (caller, action) pair and for all untracked
-/// callers together.
+/// Maximum repeats of a denied request that the leader proposes to Raft within `WINDOW_MS`. The limit applies to each
+/// (caller, action) pair. Callers beyond `KEPT_MAX` share one limit.
 pub const PROPOSED_MAX: u64 = 1_000;
-/// The action of the event that aggregates the untracked callers.
+/// The audit action of the event that sums up the denied requests of all callers beyond `KEPT_MAX`.
 const UNTRACKED_ACTION: &str = "request.deny";
-/// Maximum number of counts that one log entry turns into events.
+/// Maximum number of denied-request counters that are turned into audit events while one Raft log entry is applied.
 const SWEPT_PER_ENTRY_MAX: usize = 2;
 
 tables! {
@@ -39,7 +39,8 @@ tables! {
     RefusedRequests = REFUSED_REQUESTS: RefusedKey => RefusedRow;
 }
 
-/// A window of cluster time, and a truncated hash of caller and action. The hash is zero for untracked callers.
+/// The key of a denied-request counter: a window of cluster time, and a truncated hash of caller and action. Callers
+/// beyond `KEPT_MAX` share the all-zero hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RefusedKey {
     window: u64,
@@ -75,13 +76,13 @@ impl Key for RefusedKey {
 /// The denied requests of one caller and action within a window.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusedRow {
-    /// The caller; `Actor::System` for the untracked callers.
+    /// The caller; `Actor::System` in the row that all callers beyond `KEPT_MAX` share.
     pub actor: Actor,
     /// The denied action.
     pub action: String,
     /// The policy decision.
     pub decision: Decision,
-    /// Number of repeats after the request that was audited individually.
+    /// Number of times that the denied request was repeated after its first occurrence, which has its own audit event.
     pub repeated: u64,
 }
 
@@ -108,7 +109,8 @@ pub(crate) fn is_first(cx: &mut Context<'_>, action: &str, decision: Decision) -
     Ok(false)
 }
 
-/// Turns a few counts of ended windows into events. Once none is left, the table is not read until the next window.
+/// Turns a few denied-request counters of past time windows into audit events. Once no such counter is left, the table
+/// is not read again until the next window.
 pub(crate) fn sweep(cx: &mut Context<'_>, stamp: Stamp) -> Result<(), Fault> {
     let now = cx.now_ms / WINDOW_MS;
     if cx.count(Counter::RefusalsSweptWindow)? >= now {
@@ -134,7 +136,8 @@ pub(crate) fn sweep(cx: &mut Context<'_>, stamp: Stamp) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Whether this caller and action were denied so often that further requests need not be proposed.
+/// Whether this caller was denied this action so often in the current time window that the leader can refuse further
+/// attempts without recording them in the Raft log.
 pub fn is_told_enough(rows: &Rows, actor: &Actor, action: &str, now_ms: u64) -> Result<bool, Unreadable> {
     let mut row = rows.get::<RefusedRequests>(&RefusedKey::new(now_ms, actor, action))?;
     if row.is_none() && count(rows, Counter::RefusalsKept)? >= KEPT_MAX {

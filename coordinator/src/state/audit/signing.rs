@@ -27,7 +27,7 @@ use crate::state::base::rows::{Key, Rows, Unreadable};
 use crate::state::base::tables;
 use crate::state::base::tables::tables;
 
-/// Maximum number of active signing keys, all of which are listed in an export's header.
+/// Maximum number of active signing keys, all of which are listed in the header of an audit log export.
 pub const AUDIT_KEYS_MAX: usize = 64;
 
 tables! {
@@ -44,7 +44,7 @@ tables! {
 pub struct AuditKeyRow {
     /// The member that owns the key.
     pub member: MemberId,
-    /// The public key, with the log's name.
+    /// The public key. Its key name is the name of the audit log.
     pub key: VerifierKey,
     /// Cluster time of the registration.
     pub registered_ms: u64,
@@ -55,7 +55,7 @@ pub struct AuditKeyRow {
 pub struct RegisterAuditKey {
     /// The member, which must be a voter.
     pub member: MemberId,
-    /// The key; all keys have the same name.
+    /// The public key. Every member's key must have the same key name, that of the audit log.
     pub key: VerifierKey,
 }
 

@@ -6,7 +6,8 @@ use strongroom_core::time::WallTime;
 
 use crate::state::base::text::Subject;
 
-/// Maximum cluster time that one entry can add, so a leader whose clock is wrong by years advances it by a minute.
+/// Maximum cluster time that one Raft log entry can add. Even if the leader's clock is wrong by years, an entry
+/// advances cluster time by only a minute.
 pub const ACCRUED_STEP_MS_MAX: u64 = 60_000;
 
 /// A request's sequence number within its session, assigned by the client.
@@ -32,16 +33,16 @@ impl Actor {
     }
 }
 
-/// The result of the leader's policy evaluation.
+/// The result of the leader's evaluation of the access policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verdict {
     /// The request may take effect.
     Allowed,
-    /// The request is denied. It is in the log only to be audited, and every member rejects it.
+    /// The request is denied. It is in the Raft log only to be audited, and every member rejects it.
     Denied,
 }
 
-/// The leader's decision on a request, and the policies that it evaluated.
+/// The leader's authorisation decision on a request, and a hash of the access policies behind that decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
     /// Whether the request is allowed.
@@ -73,7 +74,8 @@ impl Default for Stamp {
 }
 
 impl Stamp {
-    /// The stamp after an entry that carries `given`. Cluster time never decreases, and advances by a bounded step.
+    /// The state machine's time after it applies a Raft log entry stamped with `given`. Cluster time never decreases,
+    /// and advances by at most `ACCRUED_STEP_MS_MAX`.
     #[must_use]
     pub fn advanced(self, given: Self) -> Self {
         let furthest = self.accrued_ms.saturating_add(ACCRUED_STEP_MS_MAX);

@@ -1,7 +1,8 @@
 //! The cluster's voters and learners, as of the last applied membership change.
 //!
-//! This is the state's copy, in Strongroom's ids; the authoritative one is in the log of the `raft` crate. During a
-//! joint change there are two sets of voters (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §4.3).
+//! This is the state machine's copy of the membership, expressed in `MemberId`s; the authoritative copy is in the log
+//! of the `raft` crate. During a joint change there are two sets of voters (Ongaro, "Consensus: Bridging Theory and
+//! Practice", 2014, §4.3).
 
 use std::collections::BTreeSet;
 

@@ -14,11 +14,11 @@ use crate::state::base::rows::{Change, Table};
 
 /// The context in which a command is applied.
 pub(crate) struct Context<'a> {
-    /// The rows, including this command's uncommitted writes.
+    /// The state rows, including this command's uncommitted writes.
     pub(in crate::state) change: Change<'a>,
-    /// The entry's position in the Raft log.
+    /// The position of the Raft log entry that is being applied.
     pub(in crate::state) at: Position,
-    /// Cluster time of the entry.
+    /// The cluster time of the Raft log entry that is being applied.
     pub(in crate::state) now_ms: u64,
     /// The leader's wall clock when it proposed the entry.
     pub(in crate::state) wall: WallTime,
@@ -26,7 +26,8 @@ pub(crate) struct Context<'a> {
     pub(in crate::state) actor: &'a Actor,
     /// The current voters and learners.
     pub(in crate::state) configuration: &'a Configuration,
-    /// Action and object of the audit events for the command's side effects. They follow its own event if it succeeds.
+    /// The (action, object) pairs of the audit events for the command's side effects. If the command succeeds, these
+    /// events are appended after the command's own audit event.
     pub(in crate::state) consequences: Vec<(&'static str, String)>,
 }
 

@@ -23,7 +23,7 @@ macro_rules! counters {
 counters! {
     /// Client sessions that are open.
     ClientSessions,
-    /// The day of cluster time up to which idle sessions have been swept.
+    /// The day of cluster time up to which expired client sessions have been removed.
     SessionsSweptDay,
     /// Events in the audit log.
     AuditEvents,
@@ -61,8 +61,8 @@ counters! {
     Snapshots,
     /// Snapshots that are protected.
     SnapshotsProtected,
-    /// Increases when the set of compliant or trusted depots changes. Packs that were checked under an older version
-    /// are checked again.
+    /// Increases when the set of compliant or trusted depots changes. If a pack's copies were last checked against the
+    /// backup policy under an older version, they are checked again.
     PlacementVersion,
     /// Operators, auditors included.
     Operators,
@@ -72,11 +72,11 @@ counters! {
     Denials,
     /// Entries that have been removed from the deny-list.
     DenialsEnded,
-    /// The day of cluster time up to which the deny-list has been swept.
+    /// The day of cluster time up to which expired deny-list entries have been removed.
     DenialsSweptDay,
     /// The (caller, action) pairs whose denied requests are counted separately.
     RefusalsKept,
-    /// The window of cluster time up to which the counts of denied requests have been audited.
+    /// The window of cluster time up to which the counts of denied requests have been written to the audit log.
     RefusalsSweptWindow,
 }
 

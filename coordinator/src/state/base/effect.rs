@@ -27,7 +27,8 @@ impl Audited {
     }
 }
 
-/// Default limit on the rows that a command writes: its own row, the rows that it refers to, and a few counters.
+/// Default limit on the state rows that one command writes. Enough for the changed resource's row, the rows that it
+/// refers to, and a few counters.
 pub(crate) const ROWS_WRITTEN_MAX: usize = 16;
 
 /// The behaviour of a command.

@@ -5,6 +5,7 @@ use strongroom_core::features::FeatureLevel;
 use crate::state::base::tables::tables;
 
 tables! {
-    /// The enabled level. The row does not exist at level 0, so older members compute the same digest.
+    /// The enabled feature level. The row does not exist at level 0, so that members of older releases compute the same
+    /// state digest.
     Features = FEATURES: () => FeatureLevel;
 }

@@ -1,4 +1,4 @@
-//! An overlay of changed rows that have not been flushed to the base yet.
+//! An overlay of changed rows that have not been flushed to the database (`Base`) yet.
 //!
 //! It maps each changed key to its new value or to a deletion. A layer is flushed in one transaction and stays readable
 //! during the flush, so reads never return older data.

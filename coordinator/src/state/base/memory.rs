@@ -1,4 +1,4 @@
-//! An in-memory base that replaces the database in simulations, benchmarks and tests.
+//! An in-memory implementation of `Base` that replaces the database in simulations, benchmarks and tests.
 //!
 //! It holds only flushed rows, and loses them when the process ends.
 
@@ -15,7 +15,7 @@ pub struct MemoryBase {
 }
 
 impl MemoryBase {
-    /// Applies a frozen layer atomically.
+    /// Writes all changed rows in `layer` atomically.
     pub fn flush(&self, layer: &Layer) {
         let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
         for (key, value) in layer.iter() {

@@ -35,11 +35,12 @@ impl Outcome {
 pub enum Answer {
     /// Success, without a value.
     Applied,
-    /// The fencing epoch under which writes are accepted.
+    /// The source's upload epoch. Writes under an older upload epoch are refused.
     Epoch(u64),
-    /// The version of the deny-list from which the denial applies.
+    /// The version of the deny-list that first included the denied certificate or identity.
     DenyVersion(u64),
-    /// Whether the snapshot, or for a receipt the source's newest snapshot, is protected.
+    /// Whether the committed snapshot is protected. In the answer to `RegisterReceipt`, whether the source's newest
+    /// snapshot is protected.
     Protected(bool),
 }
 
@@ -83,7 +84,7 @@ pub enum ResourceKind {
     AuditKey,
     /// A checkpoint of the audit log.
     Checkpoint,
-    /// The cluster's rules.
+    /// The cluster's commit rule and preferred leader regions.
     Rules,
     /// A legal hold.
     Hold,
@@ -120,7 +121,7 @@ refusals! {
     UnknownVersion = "version", "the request has an unsupported version";
     /// The request can't be decoded, or has an invalid field.
     Malformed = "malformed", "the request can't be read";
-    /// The entry's index is not after that of the last applied entry.
+    /// The Raft log entry's index is not after that of the last applied entry.
     OutOfOrder = "order", "the entry is at or before the last applied entry";
     /// The command is not idempotent, and was sent without a session.
     SessionNeeded = "session-needed", "the command needs a client session";
@@ -146,7 +147,7 @@ refusals! {
     TooMany(ResourceKind) = "too-many", "too many objects of type {0:?}";
     /// A jurisdiction that is named after a country must cover only that country.
     CountryMismatch = "country", "a jurisdiction named after a country code can cover only that country";
-    /// The boot number is not higher than the last one: the data directory was rolled back or copied.
+    /// The reported boot count is not higher than the recorded count: the data directory was rolled back or copied.
     StaleBoot(u64) = "stale-boot", "boot {0} was already recorded: the data directory was rolled back or copied";
     /// The secret, role or location does not match the token.
     TokenMismatch = "token-mismatch", "the token was created for a different purpose";
@@ -168,17 +169,18 @@ refusals! {
     Busy = "busy", "another run of the source is in progress";
     /// The host group has reached its limit of concurrent runs.
     HostGroupFull = "host-group-full", "the host group has reached its limit of concurrent runs";
-    /// The period already has a successful run, or a later period has begun.
+    /// The schedule period of this run already has a successful run, or a later period has begun.
     PeriodOver = "period-over", "the period already has a successful run, or has passed";
     /// The state has changed since the planner read it.
     PlanStale = "plan-stale", "the plan is based on outdated state";
-    /// A newer upload of the source, or an operator, fenced this one.
+    /// This upload was fenced by a newer upload of the source or by an operator.
     Fenced(u64) = "fenced", "fenced by epoch {0}";
     /// The upload was closed.
     UploadClosed = "upload-closed", "the upload is closed";
-    /// The head does not continue the source's newest one.
+    /// The manifest head does not directly follow the source's newest manifest head.
     ChainBroken = "chain-broken", "the manifest head does not follow the source's newest one";
-    /// The head lists packs that another source owns, lists one twice, or drops one that was not listed.
+    /// The manifest head lists a pack of another source, lists a pack twice, or drops a pack that the previous head did
+    /// not list.
     PackListBroken = "packs-broken", "the list of packs does not continue that of the previous manifest head";
     /// The source's backup policy does not allow the depot's location.
     Unlawful = "unlawful", "the depot is outside the jurisdictions of the source's backup policy";
@@ -190,7 +192,7 @@ refusals! {
     NoRole = "no-role", "an operator must have at least one role";
     /// The identity belongs to another operator.
     IdentityTaken = "identity-taken", "the identity belongs to another operator";
-    /// Policy denies the request.
+    /// The access policy denies the request.
     Forbidden = "forbidden", "policy denies the request";
     /// The source is disabled.
     Disabled = "disabled", "the source is disabled";
@@ -206,25 +208,27 @@ refusals! {
     Moving = "moving", "the source is being moved to another agent";
     /// A hold covers the data that would be deleted.
     Held = "held", "a hold covers it";
-    /// A registered source keeps its newest snapshot and its newest protected one.
+    /// The snapshot can't be forgotten: a registered source always keeps its newest snapshot and its newest protected
+    /// snapshot.
     Newest = "newest", "the newest snapshot of a source, its newest protected one, and both sides of a suspect change are always kept";
-    /// A guard has paused the source's deletions.
+    /// The source's deletions are paused, because the retention guard detected a clock jump or a sudden change in the
+    /// source's size.
     DeletionPaused = "deletion-paused", "the source's deletions are paused";
     /// The snapshot's trash period is over.
     Expired = "trash-expired", "the snapshot was forgotten, and its trash period is over";
     /// Only a removed source can be erased.
     NotRemoved = "not-removed", "the source is still registered";
-    /// The other depots do not provide all required copies.
+    /// The depot can't release its copy, because the other depots' copies alone don't meet the backup policy.
     CopyNeeded = "copy-needed", "the depot's copy is needed to meet the backup policy";
-    /// The residency rules of a locked source can only change to the signed ones.
+    /// The source has a policy lock, so its residency rules can only be set to the rules signed in that lock.
     PolicyLocked = "policy-locked", "the source's residency policy is locked";
-    /// A lock must be valid, newer than the stored one, and signed by its key.
+    /// A new policy lock must be valid, newer than the stored lock, and signed with the same key as the stored lock.
     BadLock = "bad-lock", "the policy lock is invalid, outdated or signed by a different key";
     /// A second person must approve the request with this id.
     ApprovalNeeded(u64) = "approval-needed", "request {0:016x} needs the approval of a second person";
-    /// The requester tried to approve.
+    /// The requester tried to approve their own request.
     OwnRequest = "own-request", "a request can't be approved by its requester";
-    /// Approvals need two people who may approve.
+    /// While approvals are turned on, at least two people must be allowed to approve requests.
     TooFewApprovers = "few-approvers", "approvals need two people with the role operator or security-officer for all sources";
     /// A one-time password is not valid now.
     WrongCode = "totp-wrong", "the one-time password is wrong or has expired";

@@ -1,8 +1,9 @@
 //! Typed tables of rows: layered reads, and the changes of one command.
 //!
-//! A read consults the current change, the overlay, the frozen layer, then the cached base. Each change updates the
-//! digest. A table is a one-byte tag that is never reused. A row's key is the tag followed by its encoded typed key;
-//! its value is encoded with postcard.
+//! A read consults, in order: the current command's change, the overlay of unflushed rows, the frozen layer that is
+//! being flushed, and the base (the database, behind a cache). Each change updates the digest. A table is a one-byte
+//! tag that is never reused. A row's key is the tag followed by its encoded typed key; its value is encoded with
+//! postcard.
 
 mod read_cache;
 
@@ -51,7 +52,7 @@ pub trait Base: Send + Sync {
 /// Failure to read a row. The member must stop, because it can no longer determine the state.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
-    /// Reading from the base failed.
+    /// Reading from the database of flushed rows failed.
     #[error("the state's database can't be read")]
     Base(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// A row can't be decoded as its table's type.
@@ -73,12 +74,13 @@ pub struct Rows {
 }
 
 impl Rows {
-    /// Opens the rows of a base whose digest is known.
+    /// Opens the state that is stored in `base`. `digest` must be the digest of the stored rows.
     pub fn over(base: Arc<dyn Base>, digest: StateDigest) -> Self {
         Self { base, cache: ReadCache::default(), frozen: None, overlay: Layer::default(), digest, group_changes: 0 }
     }
 
-    /// A copy for trying out changes. It is valid until the next flush.
+    /// A scratch copy of the state, for trying out changes. The copy shares the database with the original, so it is
+    /// valid only until the next flush.
     pub(in crate::state) fn fork(&self) -> Self {
         let (frozen, overlay) = (self.frozen.clone(), self.overlay.clone());
         Self { frozen, overlay, ..Self::over(Arc::clone(&self.base), self.digest) }
@@ -89,13 +91,13 @@ impl Rows {
         self.digest
     }
 
-    /// Number of rows that changed since the last freeze.
+    /// Number of rows that have changed since `freeze` last set rows aside for flushing.
     pub fn changed(&self) -> usize {
         self.overlay.len()
     }
 
-    /// Number of changes to member rows and cluster rules since these rows were opened. Callers compare it to avoid
-    /// rereading those rows.
+    /// Counts the changes to the member registry and the cluster's rules since the state was opened. Callers reread
+    /// those tables only when this count has changed.
     pub const fn group_changes(&self) -> u64 {
         self.group_changes
     }
@@ -110,7 +112,7 @@ impl Rows {
         Some(layer)
     }
 
-    /// Drops the frozen layer, once it has been flushed to the base.
+    /// Drops the layer of changed rows that `freeze` returned, once that layer has been flushed to the database.
     pub fn thaw(&mut self) {
         self.frozen = None;
         self.cache.discard();
@@ -140,7 +142,7 @@ impl Rows {
         Ok(())
     }
 
-    /// Whether a layer is being flushed to the base.
+    /// Whether changed rows are currently being flushed to the database.
     pub(in crate::state) const fn is_frozen(&self) -> bool {
         self.frozen.is_some()
     }
@@ -167,7 +169,7 @@ impl Rows {
         })
     }
 
-    /// Begins the change of one command.
+    /// Begins the transaction in which one command reads and writes rows.
     pub fn change(&mut self) -> Change<'_> {
         Change { rows: self, writes: BTreeMap::new() }
     }
@@ -185,7 +187,8 @@ impl Rows {
         let mut from = after.map_or_else(|| prefix.to_vec(), successor);
         let mut found = Vec::new();
         while found.len() < limit {
-            // A layer may delete rows that the base returns, so scan until there are enough rows or none remain.
+            // Unflushed changes may delete rows that the database still returns, so scan until there are enough rows or
+            // none remain.
             let wanted = limit - found.len();
             let base = self.base.scan(prefix, &from, wanted)?;
             let until = if base.len() < wanted { None } else { base.last().map(|(key, _)| successor(key.clone())) };
@@ -285,7 +288,7 @@ pub fn count_rows(digest: &mut StateDigest, rows: &RawRows) {
     }
 }
 
-/// Updates a digest that includes a row's old value with its new value.
+/// Updates `digest` for a changed row: removes the row's `old` value and adds its `new` value.
 pub fn count_change(digest: &mut StateDigest, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) {
     if key.first() == Some(&tables::META) {
         return;

@@ -44,7 +44,8 @@ impl TransferDigests {
     /// Adds rows, which must be in key order.
     pub fn count(&mut self, rows: &RawRows) {
         count_rows(&mut self.digest, rows);
-        // There is only one metadata row. Any other row with its tag is hashed too, so it causes a mismatch.
+        // A valid state has only one metadata row. Hash every row of the `META` table anyway, so that an extra row
+        // causes a digest mismatch.
         for (key, value) in rows.iter().filter(|(key, _)| key.first() == Some(&tables::META)) {
             self.notes.update(&(key.len() as u64).to_be_bytes()).update(key);
             self.notes.update(&(value.len() as u64).to_be_bytes()).update(value);

@@ -20,7 +20,8 @@ use crate::state::registry::depots::{DepotState, Depots};
 use crate::state::registry::places::Sites;
 use crate::state::registry::residency::allows;
 
-/// Maximum number of recorded copies of a pack: twice the most that a policy can require, so that all can be moved.
+/// Maximum number of recorded copies of a pack: twice the most that a policy can require, so that every copy can be
+/// moved to another depot at the same time.
 pub const PACK_COPIES_MAX: usize = 16;
 
 const _: () = assert!(2 * COPIES_MAX as usize <= PACK_COPIES_MAX, "all copies of a pack can move at once");
@@ -33,9 +34,10 @@ tables! {
 /// A copy of a pack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyRow {
-    /// The depot's generation when it gave its receipt.
+    /// The depot's generation (how often it had been marked as lost) when it signed the receipt. Copies from an earlier
+    /// generation don't count.
     pub generation: u32,
-    /// The root of the receipt.
+    /// The Merkle root of the receipt that confirmed this copy.
     pub receipt: MerkleRoot,
 }
 
@@ -61,7 +63,7 @@ impl CopyCheck {
         Ok(Self { copies, regions, residency: read(&cx.change, source)?, depots: BTreeMap::new() })
     }
 
-    /// Whether a depot's site is allowed, whatever the depot's state.
+    /// Whether the source's residency rules allow a depot's site, even if the depot is lost or draining.
     pub(in crate::state) fn allows(&self, cx: &Context<'_>, depot: DepotId) -> Result<bool, Fault> {
         Ok(allows(&cx.change, &self.residency, depot, &cx.need::<Depots>(&depot, ResourceKind::Depot)?)?)
     }
@@ -84,7 +86,8 @@ impl CopyCheck {
         self.is_enough(cx, &copies)
     }
 
-    /// Whether these copies satisfy the policy. Each is given as a depot and the generation of its receipt.
+    /// Whether these copies of a pack satisfy the backup policy. Each copy is given as a depot, and that depot's
+    /// generation when it signed the receipt.
     pub(in crate::state) fn is_enough(&mut self, cx: &Context<'_>, copies: &[(DepotId, u32)]) -> Result<bool, Fault> {
         let mut counted = 0_usize;
         let mut regions = BTreeSet::new();

@@ -73,7 +73,8 @@ impl Effect for ReportDamage {
         cx.need::<Depots>(&depot, ResourceKind::Depot)?;
         let mut copies = cx.change.get::<DamagedCopies>(&source)?.unwrap_or_default();
         let before = copies.remove(&depot).unwrap_or_default().state;
-        // The depot may have collected or released a snapshot while it was checking.
+        // Ignore reported snapshots that the depot no longer has to hold. They may have been collected, or the depot's
+        // copies released, while the check ran.
         let mut found = Vec::new();
         for sequence in report.damaged.within(&uncollected(&cx.change, source)?).without(&before.damaged).numbers() {
             found.extend(has_confirmed(&cx.change, source, depot, sequence)?.then_some(sequence));
@@ -134,7 +135,8 @@ fn store(cx: &mut Context<'_>, source: SourceId, mut copies: BTreeMap<DepotId, D
     Ok(Answer::Applied)
 }
 
-/// Extends each damaged snapshot to the end of its chain.
+/// The snapshots that depend on a damaged file: each snapshot in `damaged`, and the increments that follow it up to the
+/// next full snapshot.
 fn affected_by(rows: &impl Lookup, source: SourceId, damaged: &Sequences) -> Result<Sequences, Unreadable> {
     let (mut ranges, mut end) = (Vec::new(), 0);
     for &(first, last) in damaged.ranges() {
@@ -146,7 +148,8 @@ fn affected_by(rows: &impl Lookup, source: SourceId, damaged: &Sequences) -> Res
     Ok(ranges.into())
 }
 
-/// The last snapshot before the next full one. The newest chain has no end.
+/// The sequence number of the last snapshot in the chain that contains `sequence`. Returns `u64::MAX` for the newest
+/// chain, which can still grow.
 fn chain_end(rows: &impl Lookup, source: SourceId, mut sequence: u64) -> Result<u64, Unreadable> {
     while let Some((next, _)) = snapshot_at(rows, source, sequence.saturating_add(1))? {
         if rows.row::<SnapshotPacks>(&next)?.is_some_and(|packs| packs.restarts) {
@@ -154,11 +157,13 @@ fn chain_end(rows: &impl Lookup, source: SourceId, mut sequence: u64) -> Result<
         }
         sequence += 1;
     }
-    // A chain also ends before pruned snapshots.
+    // The next snapshot is not in the catalog. If it was deleted and pruned, the chain ends here. Otherwise this is the
+    // newest chain.
     Ok(if sequence < newest(rows, source)? { sequence } else { u64::MAX })
 }
 
-/// Records the commit of a full snapshot, which does not depend on any earlier file.
+/// Records that a full snapshot was committed. It needs no earlier file, so existing damage affects neither this
+/// snapshot nor later snapshots.
 pub(crate) fn chain_started(cx: &mut Context<'_>, source: SourceId, sequence: u64) -> Result<(), Fault> {
     let Some(mut copies) = cx.change.get::<DamagedCopies>(&source)? else { return Ok(()) };
     for copy in copies.values_mut() {
@@ -173,7 +178,8 @@ pub(crate) fn uncollected(rows: &impl Lookup, source: SourceId) -> Result<Sequen
     Ok(Sequences::range(1, newest(rows, source)?).without(&collected))
 }
 
-/// Whether a depot has confirmed a snapshot, in any generation, and has not released it.
+/// Whether a depot has signed a receipt for a snapshot's manifest, and has not released that copy. Receipts from before
+/// the depot was marked as lost count too.
 pub(crate) fn has_confirmed(
     rows: &impl Lookup,
     source: SourceId,

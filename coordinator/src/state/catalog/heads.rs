@@ -18,7 +18,7 @@ use crate::state::registry::sources::SourceRow;
 pub use self::RuleVersions as JudgedUnder;
 
 tables! {
-    /// The newest head of each source.
+    /// The newest manifest head of each source.
     Heads = HEADS: SourceId => HeadRow;
     /// Snapshots.
     Snapshots = SNAPSHOTS: SnapshotId => SnapshotRow;
@@ -26,7 +26,7 @@ tables! {
     SourceSnapshots = SOURCE_SNAPSHOTS: (SourceId, Reverse<u64>) => SnapshotId;
 }
 
-/// The newest head of a source.
+/// A source's newest manifest head, with counters for the packs that the head lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeadRow {
     /// The newest snapshot.
@@ -37,15 +37,15 @@ pub struct HeadRow {
     pub hash: HeadHash,
     /// Number of packs that the head needs.
     pub live_packs: u32,
-    /// Total size of those packs.
+    /// Total size of the packs that the manifest head lists.
     pub live_bytes: u64,
-    /// Number of those packs that lack enough compliant copies.
+    /// Number of the manifest head's packs that don't yet have the copies that the backup policy requires.
     pub unplaced: u32,
-    /// Number of snapshots that wait for copies.
+    /// Number of the source's snapshots that still need more copies to become protected.
     pub pending: u32,
-    /// The sequence number of the newest head that dropped a pack; 0 if none has.
+    /// The sequence number of the newest manifest head that removed a pack from the pack list; 0 if no head has.
     pub last_drop: u64,
-    /// The versions of the rules under which the packs were checked.
+    /// The versions of the placement rules and the backup policy against which the packs' copies were last checked.
     pub judged: RuleVersions,
 }
 
@@ -76,9 +76,9 @@ impl HeadRow {
 /// A snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotRow {
-    /// Its source.
+    /// The source that the snapshot belongs to.
     pub source: SourceId,
-    /// The epoch of the upload that committed the snapshot; 0 if it was recovered from a depot.
+    /// The upload epoch under which the snapshot was committed; 0 if the snapshot was recovered from a depot.
     pub epoch: u64,
     /// The metadata from its manifest head.
     pub facts: SnapshotFacts,
@@ -88,14 +88,15 @@ pub struct SnapshotRow {
     pub committed_wall: WallTime,
     /// Cluster time at which the snapshot became protected.
     pub protected_ms: Option<u64>,
-    /// The snapshot time in cluster time, derived from the age that the agent reported.
+    /// The cluster time at which the snapshot was taken, derived from the snapshot age that the agent reported.
     pub cut_ms: u64,
 }
 
 impl SnapshotRow {
     /// The snapshot time by the wall clock, for display.
     pub fn cut_wall(&self) -> WallTime {
-        // A snapshot recovered from a depot may predate cluster time, and its row already has the snapshot time.
+        // Upload epoch 0 marks a snapshot recovered from a depot. Such a snapshot may be older than the start of
+        // cluster time, and its `committed_wall` already is the time at which it was taken.
         let passed_ms = if self.epoch == 0 { 0 } else { self.committed_ms.saturating_sub(self.cut_ms) };
         let passed = i64::try_from(passed_ms.saturating_mul(1_000)).unwrap_or_default();
         WallTime(self.committed_wall.0.saturating_sub(passed))
@@ -107,7 +108,7 @@ impl SnapshotRow {
 pub struct SnapshotFacts {
     /// The sequence number in the source's chain, from 1.
     pub sequence: u64,
-    /// Hash of its head.
+    /// The hash of the snapshot's manifest head.
     pub head: HeadHash,
     /// Hash of the previous head; `None` for sequence number 1.
     pub previous: Option<HeadHash>,
@@ -129,7 +130,7 @@ pub struct SnapshotFacts {
     pub interval: Option<(WallTime, WallTime)>,
 }
 
-/// The versions of the placement rules and the backup policy under which packs were checked.
+/// The versions of the placement rules and the backup policy against which the copies of a source's packs were checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "JudgedUnder")]
 pub struct RuleVersions {
@@ -138,7 +139,7 @@ pub struct RuleVersions {
 }
 
 impl RuleVersions {
-    /// The current versions for a source.
+    /// The current versions of the placement rules and of this source's backup policy.
     pub(in crate::state) fn now(cx: &Context<'_>, source: &SourceRow) -> Result<Self, Fault> {
         Ok(Self { placement: cx.count(Counter::PlacementVersion)?, terms: source.terms_version })
     }

@@ -1,7 +1,8 @@
 //! Tracks which depots store a source, and writes that history to the audit log.
 //!
 //! A holding is the record that one depot stores one source. It begins with the depot's first receipt or inventory, and
-//! ends with its signed, empty inventory. There are no rows and no events below the feature level of residency.
+//! ends with its signed, empty inventory. Holdings are neither recorded nor audited until `FeatureLevel::RESIDENCY` is
+//! enabled.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{DepotId, SourceId};
@@ -19,7 +20,7 @@ use crate::state::registry::residency::{is_active, location};
 use crate::state::registry::sources::{RetiredSources, Sources};
 
 tables! {
-    /// Each source's copies, present and removed.
+    /// For each source, the depots that store it or used to store it.
     Holdings = HOLDINGS: (SourceId, DepotId) => Holding;
 }
 
@@ -51,7 +52,8 @@ impl Effect for ReportInventory {
         let before = cx.change.get::<Holdings>(&key)?;
         let (mut holding, event) = if self.signed.inventory.is_empty() {
             let Some(holding) = before.filter(|it| it.removed.is_none()) else { return Ok(Answer::Applied) };
-            // A pack may have arrived since the depot took the inventory.
+            // Accept an empty inventory only if it is up to date: the depot may have received a pack since it took the
+            // inventory.
             require(holding.revision == self.signed.revision, Refusal::Changed(ResourceKind::Depot))?;
             (Holding { removed: Some(cx.wall), ..holding }, Event::End(depot, self.signed.clone()))
         } else {
@@ -64,7 +66,8 @@ impl Effect for ReportInventory {
     }
 }
 
-/// Returns the current holding, and starts one if there is none.
+/// Returns the record that this depot stores this source. Starts a new record if there is none, or if the depot had
+/// removed its copy.
 fn open(cx: &mut Context<'_>, source: SourceId, depot: DepotId, before: Option<Holding>) -> Result<Holding, Fault> {
     let revision = before.as_ref().map_or(0, |it| it.revision);
     if let Some(holding) = before.filter(|it| it.removed.is_none()) {
@@ -92,7 +95,7 @@ pub(crate) fn reduced(cx: &mut Context<'_>, source: SourceId, depot: DepotId) ->
     cx.put::<Holdings>(&(source, depot), &Holding { revision: holding.revision.saturating_add(1), ..holding })
 }
 
-/// A source's copies, present and removed.
+/// The depots that store a source or used to store it.
 pub fn holdings(rows: &Rows, source: SourceId) -> Result<Vec<(DepotId, Holding)>, Unreadable> {
     let found = rows.list::<Holdings>(source.as_bytes(), None, PAGE_ROWS_MAX)?;
     Ok(found.into_iter().map(|((_, depot), holding)| (depot, holding)).collect())

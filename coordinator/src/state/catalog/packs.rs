@@ -6,8 +6,9 @@
 //!   pack b             ├──────────►       live: the newest head lists it
 //! ```
 //!
-//! A head records only its difference from the previous one, and applying it costs only that much: a pack's row holds
-//! the range of heads that list it. Each source also has a set of live packs. A pack belongs to one source permanently.
+//! A head records only its difference from the previous one, and the cost of applying a head depends only on that
+//! difference, because a pack's row holds the range of heads that list it. Each source also has a set of live packs. A
+//! pack belongs to one source permanently.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{MerkleRoot, PackId, SourceId};
@@ -21,11 +22,12 @@ use crate::state::catalog::retention::is_collected;
 
 /// Maximum number of packs that one head adds or drops. With packs of 64 MiB, that is half a terabyte per snapshot.
 pub const PACKS_PER_COMMIT_MAX: usize = 8_192;
-/// Maximum number of live packs per source. It bounds the rows written by a head that restarts the pack list.
+/// Maximum number of packs that a source's newest manifest head may list. This bounds the state rows written when a
+/// head replaces the whole pack list.
 pub const PACKS_LIVE_MAX: usize = 65_536;
 
 tables! {
-    /// Packs that some head has listed.
+    /// Packs that a committed manifest head lists or once listed.
     Packs = PACKS: PackId => PackRow;
     /// Packs that the newest head of a source lists.
     LivePacks = LIVE_PACKS: (SourceId, PackId) => ();
@@ -40,17 +42,18 @@ pub struct PackRow {
     pub bytes: u64,
     /// The Merkle root of its ciphertext.
     pub root: MerkleRoot,
-    /// The first head that ever listed it.
+    /// The sequence number of the first manifest head that listed the pack.
     pub first: u64,
-    /// The head since which the pack has been listed continuously.
+    /// The sequence number of the manifest head since which the pack has been listed without interruption.
     pub since: u64,
-    /// The head that dropped the pack; `None` while the newest head lists it.
+    /// The sequence number of the manifest head that stopped listing the pack; `None` while the newest head lists the
+    /// pack.
     pub dropped: Option<u64>,
     /// Whether the pack has enough compliant copies.
     pub is_placed: bool,
 }
 
-/// A pack that a head adds.
+/// A pack that a manifest head adds to the source's pack list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AddedPack {
     /// The pack.
@@ -64,11 +67,11 @@ pub struct AddedPack {
 /// The difference between a head's pack list and that of the previous head.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PackDifference {
-    /// Whether the list restarts, in which case `added` has all packs that are needed.
+    /// Whether the manifest head replaces the whole pack list. If so, `added` has every pack that the snapshot needs.
     pub restarts: bool,
     /// Packs added, ascending by id.
     pub added: Vec<AddedPack>,
-    /// Packs dropped, ascending by id; empty if the list restarts.
+    /// Packs removed from the list, ascending by id; empty if `restarts` is set.
     pub dropped: Vec<PackId>,
 }
 
@@ -83,7 +86,7 @@ impl PackDifference {
     }
 }
 
-/// Applies the pack difference of the head with this sequence number.
+/// Updates the pack tables with the packs that the manifest head numbered `sequence` adds and drops.
 pub(crate) fn list(
     cx: &mut Context<'_>,
     checker: &mut CopyCheck,
@@ -144,7 +147,8 @@ fn add_pack(
             (row.first, if dropped == sequence { row.since } else { sequence })
         }
     };
-    // Receipts that arrived while the pack was not listed have not been checked.
+    // Check the pack's copies against the policy now. That was not done for receipts that arrived while no manifest
+    // head listed the pack.
     let is_placed = checker.is_placed(cx, added.pack)?;
     let (bytes, root) = (added.bytes, added.root);
     head.live_packs = head.live_packs.saturating_add(1);

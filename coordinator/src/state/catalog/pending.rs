@@ -15,12 +15,12 @@ use crate::state::catalog::copies::CopyCheck;
 use crate::state::catalog::heads::{HeadRow, SnapshotRow, Snapshots};
 use crate::state::catalog::packs::{LivePacks, PACKS_LIVE_MAX, PackRow, Packs};
 
-/// Maximum number of pending snapshots per source: ten days at one every 15 minutes. Beyond that, the oldest is no
-/// longer tracked and stays marked as durable.
+/// Maximum number of snapshots per source that are tracked while they wait for copies: ten days' worth at one snapshot
+/// every 15 minutes. Beyond that, the oldest is no longer tracked, and stays marked as durable rather than protected.
 pub const PENDING_MAX: usize = 1_024;
 
-/// Maximum number of rows that a recheck and [`PlacedPacks::settle`] write: one per live pack, and two per pending
-/// snapshot.
+/// Maximum number of rows that `recheck_packs` and [`PlacedPacks::settle`] write: one per live pack, and two per
+/// pending snapshot.
 pub(crate) const ROWS_RECHECKED_MAX: usize = PACKS_LIVE_MAX + 2 * PENDING_MAX;
 
 tables! {
@@ -37,7 +37,7 @@ pub struct PendingRow {
     pub missing: u32,
 }
 
-/// Adds a source's newest snapshot to the pending snapshots.
+/// Records that a source's newest snapshot needs more copies before it is protected.
 pub(crate) fn wait(
     cx: &mut Context<'_>,
     source: SourceId,
@@ -69,8 +69,8 @@ impl PlacedPacks {
         self.ends.push(pack.dropped.unwrap_or(u64::MAX));
     }
 
-    /// Lowers the missing counts of a source's pending snapshots, and marks those at zero as protected. Writes at most
-    /// two rows for each of [`PENDING_MAX`] snapshots.
+    /// Subtracts the packs that now have enough copies from each pending snapshot's `missing` count. A snapshot whose
+    /// count reaches zero is marked as protected. Writes at most two rows for each of [`PENDING_MAX`] snapshots.
     pub(in crate::state) fn settle(
         mut self,
         cx: &mut Context<'_>,
@@ -83,7 +83,8 @@ impl PlacedPacks {
         self.starts.sort_unstable();
         self.ends.sort_unstable();
         for (key, row) in cx.change.list_before::<PendingSnapshots>(source.as_bytes(), None, PENDING_MAX)? {
-            // A recheck earlier in this command may have changed or removed the row.
+            // Read the pending snapshot's row again, because `recheck_packs` may have changed or removed it earlier in
+            // this command.
             let Some(row) = cx.change.get::<PendingSnapshots>(&key)?.filter(|now| now.snapshot == row.snapshot) else {
                 continue;
             };
@@ -97,10 +98,11 @@ impl PlacedPacks {
     }
 }
 
-/// Rechecks all live packs of a source under the current rules.
+/// Rechecks whether each pack in a source's newest manifest head has enough copies under the current backup policy and
+/// placement rules.
 ///
-/// A pending snapshot is recounted if no pack was dropped after it. Any other pending snapshot is no longer tracked and
-/// stays marked as durable, because some of its packs may not be live.
+/// A pending snapshot's `missing` count is recomputed if no later head dropped a pack. Any other pending snapshot is no
+/// longer tracked and stays marked as durable, because it may need packs that the newest head doesn't list.
 ///
 /// Touches at most [`PACKS_LIVE_MAX`] packs and [`PENDING_MAX`] snapshots.
 pub(crate) fn recheck_packs(
@@ -134,7 +136,8 @@ pub(crate) fn recheck_packs(
     Ok(())
 }
 
-/// Stores a pending snapshot's missing count. At zero, the snapshot is marked as protected and is no longer pending.
+/// Stores how many of a pending snapshot's packs still lack copies. At zero, the snapshot is marked as protected and is
+/// no longer pending.
 fn set(cx: &mut Context<'_>, key: (SourceId, u64), row: PendingRow, head: &mut HeadRow) -> Result<(), Fault> {
     if row.missing > 0 {
         return cx.put::<PendingSnapshots>(&key, &row);

@@ -37,13 +37,15 @@ tables! {
 pub struct ReceiptRow {
     /// The source that the packs belong to.
     pub source: SourceId,
-    /// The epoch of the upload that sent the packs.
+    /// The upload epoch under which the packs were sent.
     pub epoch: u64,
-    /// The depot's generation.
+    /// How often the depot had been marked as lost when the receipt was registered. Receipts of an earlier generation
+    /// don't count.
     pub generation: u32,
-    /// The number of packs. From feature level 11, the number of copies that still refer to the receipt.
+    /// The number of packs in the receipt. From `FeatureLevel::COMPACT_HISTORY` on, it is decremented whenever the
+    /// depot's copy of one of these packs is removed.
     pub packs: u32,
-    /// The depot's signature over root and session.
+    /// The depot's signature over the packs' Merkle root and the upload session.
     pub signature: Signature,
     /// Cluster time of the registration.
     pub registered_ms: u64,
@@ -56,13 +58,14 @@ pub struct RegisterReceipt {
     pub depot: DepotId,
     /// The source that the packs belong to.
     pub source: SourceId,
-    /// The epoch of the upload that sent the packs, which need not be live. 0 if this cluster has seen no upload.
+    /// The upload epoch under which the packs were sent; that upload may have ended since. 0 if this cluster has seen
+    /// no upload of the source.
     pub epoch: u64,
     /// The Merkle root over the packs.
     pub root: MerkleRoot,
     /// The packs, ascending by id.
     pub packs: Vec<PackId>,
-    /// The depot's signature over root and session.
+    /// The depot's signature over the packs' Merkle root and the upload session.
     pub signature: Signature,
 }
 
@@ -84,12 +87,14 @@ impl Effect for RegisterReceipt {
         require(self.packs.is_sorted_by(|a, b| a < b), Refusal::PackListBroken)?;
         let source = cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         let epochs = cx.change.get::<Epochs>(&self.source)?.unwrap_or_default();
-        // Receipts for snapshots recovered from depots may arrive before the agent opens an upload.
+        // Upload epoch 0 is allowed, because receipts for snapshots recovered from depots may arrive before the agent
+        // opens an upload.
         require(self.epoch <= epochs.epoch, Refusal::Missing(ResourceKind::Upload))?;
         let mut checker = CopyCheck::new(cx, self.source, &source.terms)?;
         let generation = checker.require_compliant(cx, self.depot)?.generation;
         if let Some(row) = cx.change.get::<Receipts>(&(self.depot, self.root))? {
-            // An agent that missed the first receipt may get the same packs signed again under a later epoch.
+            // Don't compare upload epochs: if an agent missed the first receipt, the depot may sign the same packs
+            // again under a later epoch.
             require(row.source == self.source, Refusal::Exists(ResourceKind::Receipt))?;
             if row.generation == generation && self.is_counted(cx)? {
                 return Ok(Answer::Protected(is_protected(cx.change.get::<Heads>(&self.source)?.as_ref())));
@@ -114,7 +119,8 @@ impl Effect for RegisterReceipt {
 }
 
 impl RegisterReceipt {
-    /// Whether the depot's copy of every pack is recorded. The depot may have released them since the receipt.
+    /// Whether the catalog still records the depot's copy of every pack in this receipt. The depot may have released
+    /// its copies since the receipt was first registered.
     fn is_counted(&self, cx: &Context<'_>) -> Result<bool, Fault> {
         for pack in &self.packs {
             if cx.change.get::<PackCopies>(&(*pack, self.depot))?.is_none() {
@@ -172,7 +178,8 @@ impl RegisterReceipt {
     }
 }
 
-/// Removes a depot's copy of a pack, if it has one. If history is pruned, a receipt is removed with its last copy.
+/// Removes the record of a depot's copy of a pack, if there is one. If history pruning is enabled, also removes the
+/// copy's receipt once no other copy refers to that receipt.
 pub(in crate::state) fn remove_copy(cx: &mut Context<'_>, pack: PackId, depot: DepotId) -> Result<(), Fault> {
     let Some(copy) = cx.change.get::<PackCopies>(&(pack, depot))? else { return Ok(()) };
     cx.change.remove::<PackCopies>(&(pack, depot));

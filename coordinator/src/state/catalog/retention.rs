@@ -44,7 +44,7 @@ use crate::state::registry::sources::Sources;
 
 /// Maximum number of recent snapshots that are searched for a protected one.
 const SEARCHED_MAX: usize = 4_096;
-/// Maximum number of ranges that an audit event lists.
+/// Maximum number of ranges of snapshot sequence numbers that an audit event lists.
 const RANGES_AUDITED: usize = 4;
 
 tables! {
@@ -54,32 +54,32 @@ tables! {
     Forgotten = DELETIONS: SourceId => Deletions;
     /// Each source's holds.
     Holds = HOLDS: SourceId => Vec<Hold>;
-    /// Each depot's latest collection report for a source, with its time.
+    /// Each depot's latest report on its progress in deleting a source's snapshots, with the time of the report.
     Reports = COLLECTION_REPORTS: SourceId => Vec<(DepotId, Report, WallTime)>;
     /// The wall-clock times of snapshots that predate the start of cluster time, which a snapshot row can't represent.
     SnapshotTimes = SNAPSHOT_TIMES: (SourceId, u64) => WallTime;
     /// The tags of each snapshot whose agent has reported them.
     SnapshotTags = SNAPSHOT_TAGS: (SourceId, u64) => Vec<String>;
-    /// Each source's suspect snapshots.
+    /// Each source's suspect snapshots: those in which a comparison with the previous snapshot found an anomaly.
     Findings = SUSPECTS: SourceId => Suspects;
 }
 
 /// The retention state of a source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tracking {
-    /// Whether its retention is applied.
+    /// Whether the source's retention policy is being applied.
     pub is_active: bool,
-    /// Whether the default quota applies unless its policy sets one.
+    /// Whether the default quota applies to the source when its backup policy sets no quota.
     pub has_default_quota: bool,
     /// Detects clock jumps and sudden changes of the source's size.
     pub guard: Guard,
     /// The snapshots that are not the result of a run that the coordinator started.
     pub unordered: Sequences,
-    /// When the newest run that committed a snapshot started.
+    /// The start, in cluster time, of the newest run that committed a snapshot.
     pub settled_ms: Option<u64>,
     /// The start of each snapshot chain.
     pub chains: Chains,
-    /// The size of the packs of the snapshots up to `chains.known` that are not collected.
+    /// The total pack size of the snapshots that are not collected, counted up to the sequence number `chains.known`.
     pub stored_bytes: u64,
     /// The source's backup policy at the time of its removal.
     pub final_policy: Option<BackupPolicyDocument>,
@@ -107,7 +107,7 @@ pub(crate) fn snapshot_at(
     Ok(rows.row::<Snapshots>(&id)?.map(|row| (id, row)))
 }
 
-/// Builds the retention rules' view of a snapshot.
+/// Builds the `Entry` that describes a snapshot to the retention rules.
 pub(crate) fn entry(
     rows: &impl Lookup,
     source: SourceId,
@@ -118,7 +118,8 @@ pub(crate) fn entry(
     let packs = rows.row::<SnapshotPacks>(&snapshot)?.unwrap_or_default();
     let (mut is_full, mut pack_bytes) = (packs.restarts || sequence == 1, 0_u64);
     for added in &packs.added {
-        // A restarted pack list can include packs of earlier snapshots. The snapshot is then not a full one.
+        // A manifest head that replaces the whole pack list can still list packs of earlier snapshots. Its snapshot
+        // then depends on those snapshots, so it is not a full snapshot.
         if packs.restarts && rows.row::<Packs>(&added.pack)?.is_some_and(|pack| pack.first < sequence) {
             is_full = false;
         } else {
@@ -140,8 +141,8 @@ pub(crate) fn entry(
 /// The snapshots that are never forgotten.
 ///
 /// These are the snapshots just before and after each suspect change whose finding is still open. A registered source
-/// also keeps its newest snapshot, its newest complete and protected one, and the newest such one without a damaged
-/// copy.
+/// also keeps its newest snapshot, its newest snapshot that is complete and protected, and its newest snapshot that is
+/// complete, protected and has no damaged copy.
 pub(crate) fn indispensable(
     rows: &impl Lookup,
     source: SourceId,

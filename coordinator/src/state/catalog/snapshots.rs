@@ -6,9 +6,9 @@
 //!
 //! A head is accepted only from the live upload, and only if it follows the source's newest head. A snapshot is marked
 //! protected once; the status that users see is computed from the current copies and policy
-//! (`placement/protection.rs`). The newest unmarked snapshots are tracked as pending; one that drops out of that list
-//! stays unmarked, and is shown as protected once enough depots have confirmed its manifest.
-//! Only `retention/pruning.rs` removes a snapshot.
+//! (`placement/protection.rs`). The newest snapshots that are not yet marked protected are tracked as pending. A
+//! snapshot that drops out of the pending list is never marked, but is shown as protected once enough depots have
+//! confirmed its manifest. Only `retention/pruning.rs` removes a snapshot.
 
 mod of_head;
 mod recovered;
@@ -54,13 +54,13 @@ pub struct CommitSnapshot {
     pub source: SourceId,
     /// The upload that sent the snapshot.
     pub upload: UploadId,
-    /// The epoch of the upload.
+    /// The upload epoch: the fencing number that the upload session got when it was opened.
     pub epoch: u64,
     /// The snapshot.
     pub snapshot: SnapshotId,
     /// The metadata from its manifest head.
     pub facts: SnapshotFacts,
-    /// The difference between its pack list and that of the previous head.
+    /// The difference between the snapshot's pack list and that of the previous snapshot.
     pub packs: PackDifference,
     /// The snapshot's age in milliseconds when the commit was proposed, by the agent's monotonic clock.
     pub cut_age_ms: u64,

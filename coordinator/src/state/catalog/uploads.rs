@@ -24,18 +24,18 @@ use crate::state::registry::sources::Sources;
 pub const UPLOADS_KEPT: u64 = 16;
 
 tables! {
-    /// The newest epoch of each source.
+    /// The newest upload epoch of each source.
     Epochs = EPOCHS: SourceId => EpochRow;
-    /// Upload sessions by source and epoch.
+    /// Upload sessions by source and upload epoch.
     Uploads = UPLOADS: (SourceId, u64) => UploadRow;
 }
 
-/// The newest epoch of a source.
+/// A source's newest upload epoch: a counter that is incremented to fence earlier upload sessions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochRow {
-    /// The epoch; 0 before the first session.
+    /// The upload epoch; 0 before the source's first upload session.
     pub epoch: u64,
-    /// The session that may commit under this epoch.
+    /// The upload session that may commit snapshots under this upload epoch, if any.
     pub live: Option<UploadId>,
 }
 
@@ -50,41 +50,41 @@ pub struct UploadRow {
     pub run: Option<RunId>,
     /// Cluster time at which the session was opened.
     pub opened_ms: u64,
-    /// Whether the session may commit.
+    /// Whether the upload session may still commit snapshots.
     pub state: UploadState,
 }
 
-/// Whether a session may commit.
+/// Whether an upload session may still commit snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UploadState {
     /// The session may commit.
     Live,
     /// The session was closed.
     Closed,
-    /// The session was fenced by a newer epoch.
+    /// The upload session may no longer commit, because a newer upload epoch has started.
     Fenced {
-        /// The epoch that fenced the session.
+        /// The upload epoch that fenced the session.
         by: u64,
     },
 }
 
-/// Closes a session.
+/// Closes an upload session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CloseUpload {
     /// The source.
     pub source: SourceId,
     /// The session.
     pub upload: UploadId,
-    /// Its epoch.
+    /// The upload epoch of the session to close.
     pub epoch: u64,
 }
 
-/// Fences a source's live session, if it has one.
+/// Fences a source's live upload session, if there is one, so that the session can't commit any more snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceUpload {
     /// The source.
     pub source: SourceId,
-    /// The epoch that the caller saw.
+    /// The source's upload epoch when the caller last read it.
     pub epoch: u64,
 }
 
@@ -118,7 +118,8 @@ impl Effect for FenceUpload {
     }
 }
 
-/// Starts a new epoch without a session, and returns the epoch. Writes at most four rows.
+/// Fences the source's live upload session by starting a new upload epoch that has no session. Returns the new epoch.
+/// Writes at most four rows.
 pub(crate) fn fence(cx: &mut Context<'_>, source: SourceId) -> Result<u64, Fault> {
     let old = cx.change.get::<Epochs>(&source)?.unwrap_or_default();
     let epoch = old.epoch.saturating_add(1);
@@ -132,7 +133,7 @@ pub(crate) fn fence(cx: &mut Context<'_>, source: SourceId) -> Result<u64, Fault
     Ok(epoch)
 }
 
-/// Refuses unless the session is the source's live session and the epoch matches.
+/// Refuses unless `upload` is the source's live upload session and `epoch` is the current upload epoch.
 pub(crate) fn require_live(cx: &Context<'_>, source: SourceId, upload: UploadId, epoch: u64) -> Result<(), Fault> {
     if is_active(Mutant::FenceIgnored) {
         return Ok(());

@@ -10,11 +10,11 @@ use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables::tables;
 
 tables! {
-    /// The settings, once they have been changed.
+    /// The storage failover settings. The row is absent until the defaults are changed.
     FailoverSettings = FAILOVER_SETTINGS: () => Settings;
 }
 
-/// Replaces the settings.
+/// Replaces the storage failover settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetFailover {
     /// The new settings.
@@ -35,7 +35,7 @@ impl Effect for SetFailover {
     }
 }
 
-/// The current settings.
+/// The current storage failover settings.
 pub fn settings(rows: &Rows) -> Result<Settings, Unreadable> {
     Ok(rows.get::<FailoverSettings>(&())?.unwrap_or_default())
 }

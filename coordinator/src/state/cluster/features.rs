@@ -37,7 +37,7 @@ impl Effect for EnableFeatures {
     }
 }
 
-/// The level that the cluster has enabled.
+/// The feature level that the cluster has enabled.
 pub fn enabled(rows: &Rows) -> Result<FeatureLevel, Unreadable> {
     Ok(rows.get::<Features>(&())?.unwrap_or_default())
 }

@@ -6,9 +6,10 @@
 //!   all lost ─────► a backup ─────────┘
 //! ```
 //!
-//! The record tells readers of the audit log that entries which others have seen may be missing from this point.
-//! `Refound` is never sent over the network: the process that creates the new epoch's first data directory applies it.
-//! No member of the previous epoch belongs to the new one, including members that were registered but never joined.
+//! The record tells readers of the audit log that events just before the forced bootstrap may have been lost, even if
+//! others have already seen them. `Refound` is never sent over the network: the process that creates the new epoch's
+//! first data directory applies it. No member of the previous epoch belongs to the new one, including members that were
+//! registered but never joined.
 
 use std::collections::BTreeSet;
 
@@ -47,37 +48,39 @@ pub enum ForcedBootstrapOrigin {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "RefoundingRow")]
 pub struct ForcedBootstrapRow {
-    /// The member that started the epoch.
+    /// The member that was the new cluster's only member after the forced bootstrap.
     pub member: MemberId,
-    /// The origin of the state.
+    /// Where the recovered state came from: a surviving member or a backup.
     pub from: ForcedBootstrapOrigin,
-    /// The last entry of the old epoch that is part of the state.
+    /// The old cluster's last Raft log entry that the recovered state includes.
     pub last: Position,
-    /// The last entry that was known to be committed. The entries from there to `last` were kept, although their
-    /// clients may never have received a response.
+    /// The last Raft log entry that was known to be committed. The entries from there to `last` were kept, although
+    /// their clients may never have received a response.
     pub committed: Position,
-    /// Members that could have elected a leader on their own, and that the operator explicitly gave up.
+    /// The unreachable members that the operator explicitly gave up, although they were numerous enough to elect a
+    /// leader on their own.
     pub forsaken: BTreeSet<MemberId>,
     /// Cluster time of the forced bootstrap.
     pub at_ms: u64,
 }
 
-/// Forces a new cluster.
+/// Forces a new single-member cluster from recovered state, after the quorum was lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refound {
-    /// The new epoch.
+    /// The new cluster epoch. Each forced bootstrap starts one.
     pub epoch: ClusterEpoch,
-    /// The only member of the new epoch.
+    /// The only member of the new cluster.
     pub member: MemberId,
     /// The member's region and addresses, if its region is known.
     pub details: Option<MemberDetails>,
-    /// The origin of the state.
+    /// Where the recovered state comes from: a surviving member or a backup.
     pub from: ForcedBootstrapOrigin,
-    /// The last entry of the old epoch.
+    /// The old cluster's last Raft log entry that the recovered state includes.
     pub last: Position,
-    /// The last entry that was known to be committed.
+    /// The last Raft log entry that was known to be committed.
     pub committed: Position,
-    /// Members that could have elected a leader on their own, and that the operator explicitly gives up.
+    /// The unreachable members that the operator explicitly gives up, although they are numerous enough to elect a
+    /// leader on their own.
     pub forsaken: BTreeSet<MemberId>,
 }
 
@@ -100,7 +103,7 @@ impl Effect for TakeBackup {
     }
 }
 
-/// Whether a key belongs to one of the few tables that recovery reads before it forces a new cluster.
+/// Whether a state row's key belongs to one of the few tables that recovery reads before it forces a new cluster.
 pub fn is_asked_for(key: &[u8]) -> bool {
     let asked = [tables::COUNTERS, tables::REGIONS, tables::MEMBERS, tables::DENIED, tables::HEADS, tables::OPERATORS];
     key.first().is_some_and(|tag| asked.contains(tag))
@@ -109,7 +112,8 @@ pub fn is_asked_for(key: &[u8]) -> bool {
 impl Effect for Refound {
     fn audited(&self) -> Option<Audited> {
         let epoch = format!("epoch-{}", self.epoch);
-        // Giving up a majority must stand out in the audit log. The row lists the members.
+        // Giving up a majority of the members must stand out in the audit log. The event has only their number;
+        // `ForcedBootstrapRow` lists them.
         let object = match self.forsaken.len() {
             0 => epoch,
             forsaken => format!("{epoch}-forsaking-{forsaken}-members"),

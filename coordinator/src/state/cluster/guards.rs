@@ -9,16 +9,18 @@ use crate::state::base::outcome::{Answer, ApplyResult};
 use crate::state::base::tables::tables;
 
 tables! {
-    /// Whether guards are on. An upgraded cluster has no row.
+    /// Whether guards (safety checks that earlier releases lacked) are on. A cluster that was upgraded from such a
+    /// release has no row until the setting is changed.
     Guards = GUARDS: () => bool;
 }
 
-/// Turns guards on or off.
+/// Turns guards on or off. Guards are safety checks that refuse some operations that earlier releases accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetGuards {
     /// The new setting.
     pub is_on: bool,
-    /// Whether this is the default for a new cluster, which is ignored if a source or a setting already exists.
+    /// Whether the command only sets the default for a new cluster. If so, the command is ignored when the cluster
+    /// already has a source or a guards setting.
     pub is_initial: bool,
 }
 

@@ -85,7 +85,8 @@ impl Effect for HandOver {
     }
 }
 
-/// Appends the audit event for a configuration change, which takes effect regardless of who requested it.
+/// Appends the audit event for a change of the Raft membership. No authorisation is checked here: the change takes
+/// effect regardless of who requested it.
 pub(crate) fn audit_configuration(cx: &mut Context<'_>, stamp: Stamp, new: &Configuration) -> Result<(), Fault> {
     let object = format!("{} > {}", cx.configuration.summary(), new.summary());
     let request = RequestDigest([0; RequestDigest::LEN]);

@@ -3,11 +3,11 @@
 //! One row holds the operators' settings; the leader enforces them according to where the voters are. By default, a
 //! commit must span regions whenever the voters do.
 //!
-//! Both commands carry the version that their caller saw, so they can be retried without a session. This is required:
-//! while a region is down, a cluster that commits across regions can't open a session either. Each setting has its own
-//! version, so a pending change to one never blocks a change to the other. The result of a change to the commit rule
-//! depends only on that rule ([`CommitRuleRow::after`]), so it can be predicted while it is pending
-//! ([`crate::state::pending_rule`]).
+//! `SetCommitRule` and `PreferRegions` carry the version that their caller saw, so they can be retried without a
+//! session. This is required: while a region is down, a cluster that commits across regions can't open a session
+//! either. Each setting has its own version, so a pending change to one never blocks a change to the other. The result
+//! of a change to the commit rule depends only on that rule ([`CommitRuleRow::after`]), so it can be predicted while it
+//! is pending ([`crate::state::pending_rule`]).
 
 use std::collections::BTreeSet;
 
@@ -25,11 +25,11 @@ use crate::state::registry::places::Regions;
 pub const PREFERRED_MAX: usize = 16;
 
 tables! {
-    /// The single row with the cluster's rules.
+    /// The single row with the cluster's commit rule and preferred leader regions.
     GroupRules = GROUP_RULES: () => RulesRow;
 }
 
-/// The cluster's rules.
+/// The cluster's commit rule and preferred leader regions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RulesRow {
     /// The rule for when a write is committed.
@@ -50,8 +50,8 @@ pub struct CommitRuleRow {
 }
 
 impl CommitRuleRow {
-    /// The row after a command; `None` if the command is rejected because its caller saw an outdated version. A command
-    /// that sets the current rule always succeeds and changes nothing.
+    /// The commit rule and its version after applying `order`; `None` if `order` is rejected because its caller saw an
+    /// outdated version. Setting the rule that is already in force always succeeds and changes nothing.
     #[must_use]
     pub fn after(self, order: SetCommitRule) -> Option<Self> {
         if self.rule == order.rule {
@@ -64,10 +64,11 @@ impl CommitRuleRow {
 /// The rule for when a write is committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum CommitRule {
-    /// A majority has the write, including members of two regions if the voters span two or more.
+    /// A write is committed once a majority of the voters has it. If the voters span several regions, members in at
+    /// least two regions must have the write.
     #[default]
     AcrossRegions,
-    /// A majority has the write, regardless of regions.
+    /// A write is committed once a majority of the voters has it, regardless of their regions.
     AnyMajority,
 }
 
@@ -154,7 +155,7 @@ fn rules_before(cx: &Context<'_>) -> Result<RulesRow, Fault> {
     Ok(cx.change.get::<GroupRules>(&())?.unwrap_or_default())
 }
 
-/// The cluster's rules.
+/// Reads the cluster's commit rule and preferred leader regions.
 pub fn rules(rows: &Rows) -> Result<RulesRow, Unreadable> {
     Ok(rows.get::<GroupRules>(&())?.unwrap_or_default())
 }

@@ -29,7 +29,8 @@ pub const OUTCOMES_MAX: u64 = 1_024;
 pub const SESSIONS_MAX: u64 = 65_536;
 /// Number of whole days of cluster time for which an idle session is kept.
 pub const IDLE_DAYS_MAX: u64 = 7;
-/// Maximum number of expired sessions that one log entry removes, each with its outcomes.
+/// Maximum number of expired client sessions that are removed, with their stored outcomes, while one Raft log entry is
+/// applied.
 const SWEPT_PER_ENTRY_MAX: usize = 2;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -43,7 +44,7 @@ tables! {
     ClientOutcomes = CLIENT_OUTCOMES: (ClientSession, u64) => Outcome;
 }
 
-/// A session.
+/// A client session, which lets the state machine recognise retried requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionRow {
     /// The day of cluster time on which the session was last used.
@@ -72,7 +73,8 @@ impl Effect for OpenSession {
         let today = cx.now_ms / DAY_MS;
         match cx.change.get::<ClientSessions>(&self.session)? {
             Some(row) if !is_idle(row.last_day, today) => return Ok(Answer::Applied),
-            // The session has expired but was not swept yet. Its outcomes must not be served again.
+            // The session has expired but has not been removed yet. Remove it now, because its stored outcomes must not
+            // be served again.
             Some(row) => remove_session(cx, self.session, row.last_day)?,
             None => {}
         }
@@ -143,7 +145,8 @@ pub(crate) fn store_outcome(
 ) -> Result<(), Fault> {
     let today = cx.now_ms / DAY_MS;
     cx.put::<ClientOutcomes>(&(session, sequence.0), outcome)?;
-    // No stored outcome is more than `OUTCOMES_MAX` above the old bound.
+    // Bound the loop: no stored outcome has a sequence number more than `OUTCOMES_MAX` above the previous
+    // `acknowledged_below`.
     let until = acknowledged_below.0.min(row.acknowledged_below.0.saturating_add(OUTCOMES_MAX));
     for forgotten in row.acknowledged_below.0..until {
         cx.change.remove::<ClientOutcomes>(&(session, forgotten));
@@ -168,7 +171,7 @@ pub(crate) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
     let oldest = cx.change.list_before::<ClientSessionDays>(&[], None, SWEPT_PER_ENTRY_MAX)?;
     let is_done = oldest.len() < SWEPT_PER_ENTRY_MAX || oldest.iter().any(|((day, _), ())| !is_idle(*day, today));
     for ((day, session), ()) in oldest {
-        // The current entry may have reopened or used the session.
+        // Read the session again, because the command that is being applied may have reopened or used it.
         let row = cx.change.get::<ClientSessions>(&session)?;
         if is_idle(day, today) && row.is_some_and(|row| row.last_day == day) {
             remove_session(cx, session, day)?;

@@ -28,13 +28,13 @@ pub use self::IssuanceBasis as Ground;
 /// Records a new or renewed certificate before it is handed out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IssueCertificate {
-    /// Its serial number.
+    /// The certificate's serial number.
     pub serial: CertificateSerial,
     /// The identity that it certifies.
     pub subject: Subject,
     /// Its expiry time, by the wall clock.
     pub not_after: WallTime,
-    /// The basis on which it is issued.
+    /// What entitles the identity to the certificate: an earlier certificate, a join token or a bootstrap.
     pub ground: IssuanceBasis,
 }
 
@@ -81,7 +81,8 @@ impl Effect for IssueCertificate {
         members::name(cx, &self.subject)?;
         let mut renewed_index = None;
         match self.ground {
-            // The record of an absent host's certificate has been pruned, but its holder's row still names it.
+            // The host was offline for so long that its old certificate was pruned from `Certificates`. The identity's
+            // row in `Holders` still has the serial number.
             IssuanceBasis::Certificate(old) if cx.change.get::<Certificates>(&old)?.is_none() => {
                 let is_latest = absence::latest(&cx.change, &self.subject, cx.now_ms)? == Some(old);
                 require(is_latest && absence::is_enabled(&cx.change)?, Refusal::Missing(ResourceKind::Certificate))?;
@@ -105,12 +106,14 @@ impl Effect for IssueCertificate {
     }
 }
 
-/// The refusal that a certificate for this identity would get, if any. Callers check this before they propose.
+/// Returns the reason why issuing a certificate to this identity would be refused, if any. Callers check this before
+/// they propose `IssueCertificate`.
 pub fn refused(rows: &Rows, subject: &Subject, now_ms: u64) -> Result<Option<Refusal>, Unreadable> {
     refused_at(rows, subject, Stamp { accrued_ms: now_ms, wall: WallTime(i64::MIN) })
 }
 
-/// Like [`refused`], but uses the wall clock to exclude expired certificates from the daily limit.
+/// Like [`refused`], but uses the wall clock to exclude expired certificates from the identity's daily limit on issued
+/// certificates.
 pub fn refused_at(rows: &Rows, subject: &Subject, now: Stamp) -> Result<Option<Refusal>, Unreadable> {
     if let Some(refusal) = subjects::registration_refusal(rows, subject)? {
         return Ok(Some(refusal));

@@ -10,10 +10,10 @@
 //! Spent and revoked tokens are kept as a record of who admitted whom.
 //!
 //! A token never grants another party's identity. It admits a new identity or, if its terms say so, readmits a
-//! registered one that lost its key or was offline for too long; the same entry denies that identity's earlier
+//! registered one that lost its key or was offline for too long; the same command denies that identity's earlier
 //! certificates. Operators are always registered first, and their roles come from the registry, never from the token's
-//! bearer. A token becomes invalid when its operator is removed (even if added again) or gets other roles, and when the
-//! operator who minted it is removed. Removed agents and members never return under their ids.
+//! bearer. A token becomes invalid when the operator whom it would enrol is removed (even if added again) or gets other
+//! roles, and when the operator who minted it is removed. Removed agents and members never return under their ids.
 //!
 //! Spending needs no session: for a limited time, a client that got no response can retry with the same key.
 
@@ -47,7 +47,8 @@ use crate::state::registry::operators::{OperatorRole, Operators, can_operate, ha
 use crate::state::registry::places::{Regions, Sites};
 use crate::state::registry::subjects;
 
-/// Maximum lifetime of a token in cluster time. An hour suffices, because it is minted when the host is ready.
+/// Maximum lifetime of a token in cluster time. An hour suffices, because a join token is created only when the host is
+/// ready to enrol.
 pub const TOKEN_LIFE_MS_MAX: u64 = 60 * 60 * 1_000;
 
 tables! {
@@ -85,7 +86,7 @@ pub struct TokenTerms {
     pub region: Name,
     /// The site for which the token is valid. Required for agents and depots.
     pub site: Option<Name>,
-    /// The name under which the bearer must enrol, if known. Required for operators.
+    /// The name under which the token's holder must enrol, if known when the token is created. Required for operators.
     pub name_hint: Option<Name>,
     /// The agent or depot that enrols again with a new key; `None` for a new identity.
     pub renews: Option<Subject>,
@@ -102,7 +103,7 @@ pub struct TokenRow {
     pub secret_hash: SecretHash,
     /// The actor that minted the token.
     pub minted_by: Actor,
-    /// The log index at which the token was minted.
+    /// The Raft log index at which the token was minted.
     pub minted_index: u64,
     /// Whether the token can be spent.
     pub state: TokenState,
@@ -242,15 +243,16 @@ impl Enrolment {
 }
 
 impl SpendToken {
-    /// The digest by which a retry is recognised.
+    /// The digest of the enrolling party's key and identity. A second use of the token counts as a retry only if this
+    /// digest matches.
     pub fn bearer(&self) -> BearerDigest {
         BearerDigest::new(&self.key, self.enrolment.role(), &self.enrolment.identity())
     }
 
-    /// Spends an open token, and admits its bearer.
+    /// Marks an unused join token as spent, and registers the party that presented it.
     fn spend(&self, cx: &mut Context<'_>, row: &TokenRow) -> Result<Spent, Fault> {
         require(row.terms.expires_ms > cx.now_ms, Refusal::TokenExpired)?;
-        // A token is valid only while its minter is still authorised.
+        // A join token is valid only while its creator is still allowed to create tokens.
         let may_mint =
             can_operate(cx, &row.minted_by)? || has_role(cx, &row.minted_by, &[OperatorRole::SecurityOfficer])?;
         let has_minter = may_mint && is_registered_since(cx, &row.minted_by, row.minted_index)?;
@@ -270,8 +272,8 @@ impl SpendToken {
 }
 
 impl TokenRow {
-    /// Whether the token's operator was neither added again nor given other roles since the token was minted. Always
-    /// true for a host's token.
+    /// Whether the operator whom this token enrols is unchanged since the token was created: neither registered again
+    /// nor given other roles. Always true for a host's token.
     fn is_operator_unchanged(&self, rows: &impl Lookup) -> Result<bool, Unreadable> {
         let (JoinRole::Operator, Some(name)) = (self.terms.role, &self.terms.name_hint) else { return Ok(true) };
         let row = rows.row::<Operators>(name)?;

@@ -14,15 +14,15 @@ use crate::state::catalog::retention::{Forgotten, Tracked, entry, snapshot_at, t
 use crate::state::command::Command;
 
 tables! {
-    /// The last audited summary of each source's snapshots.
+    /// The summary of each source's snapshots that was last written to the audit log.
     AuditedCatalogs = AUDITED_CATALOGS: SourceId => AuditedCatalog;
 }
 
-/// The last audited summary of a source's snapshots.
+/// The summary of a source's snapshots that was last written to the audit log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditedCatalog {
     state: CatalogState,
-    /// The number of collected snapshots at that time.
+    /// The number of collected snapshots when the summary was written.
     collected: u64,
     /// Whether the last change of retention came from a running cluster, as opposed to a stopped room. In a running
     /// cluster, a smaller clock jump is enough to pause deletions.
@@ -57,7 +57,8 @@ fn updated(cx: &Context<'_>, source: SourceId, before: AuditedCatalog) -> Result
     };
     let tombstones = rows.get::<Forgotten>(&source)?.unwrap_or_default().tombstones();
     let collected = tombstones.collected.count();
-    // A collection removes the rows that hold the sizes, so the sum is recomputed after one.
+    // Recompute the total manifest size if snapshots have been collected since the last summary. Their sizes can't be
+    // subtracted, because their catalog rows are removed.
     let counted = if collected == before.collected { before.state } else { CatalogState::default() };
     let uncounted = Sequences::range(counted.newest.saturating_add(1), head.sequence).without(&tombstones.collected);
     let mut manifest_bytes = counted.manifest_bytes;

@@ -2,7 +2,8 @@
 //! denied.
 //!
 //! Below the feature level `LONG_ABSENCE`, a denied serial number is dropped after about ten days. The state therefore
-//! records the time since which its denials are complete, and refuses a certificate whose denial it may have dropped.
+//! records the time since which no deny-list entry has been dropped early. A certificate is refused if an entry for it
+//! could have been dropped before that time.
 
 use strongroom_core::id::CertificateSerial;
 
@@ -18,33 +19,36 @@ use crate::state::identity::holders::Holders;
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
-/// Every release keeps a denial for at least this long.
+/// Every Strongroom release keeps a deny-list entry for at least this long.
 const DENIAL_KEPT_MS_MIN: u64 = 8 * DAY_MS;
 
-/// Whether the feature level is enabled.
+/// Whether the feature level `LONG_ABSENCE` is enabled.
 pub(crate) fn is_enabled(rows: &impl Lookup) -> Result<bool, Unreadable> {
     Ok(rows.row::<DenialHorizon>(&())?.is_some())
 }
 
-/// Records that denials are kept from now on.
+/// Records that, from now on, deny-list entries are kept for as long as an expired certificate could be renewed.
 pub(crate) fn enable(cx: &mut Context<'_>) -> Result<(), Fault> {
     let horizon = horizon(&cx.change, cx.now_ms)?;
     cx.put::<DenialHorizon>(&(), &horizon)
 }
 
-/// Whether the feature level should be enabled: something has been denied, or a member has renewed its certificate.
+/// Whether the feature level `LONG_ABSENCE` should be enabled now: a certificate or identity has been denied, or a
+/// member has renewed its certificate.
 pub fn needs_feature_level(rows: &Rows, member: &Subject) -> Result<bool, Unreadable> {
     let has_renewed = rows.get::<Holders>(member)?.is_some_and(|row| row.newest.len() > 1);
     Ok(!is_enabled(rows)? && (has_renewed || count(rows, Counter::DenyVersion)? > 0))
 }
 
-/// The cluster time after which no denial has been dropped early.
+/// The cluster time since which the deny-list is complete. Before that time, entries may have been dropped for
+/// certificates that could still be renewed.
 fn horizon(rows: &impl Lookup, now_ms: u64) -> Result<u64, Unreadable> {
     let has_dropped_any = rows.row::<Counters>(&Counter::DenialsEnded)?.unwrap_or_default() > 0;
     Ok(rows.row::<DenialHorizon>(&())?.unwrap_or(if has_dropped_any { now_ms } else { 0 }))
 }
 
-/// The most recent certificate of an identity; `None` if it has none, or if that one was or may have been denied.
+/// The most recent certificate of an identity; `None` if the identity has none, or if that certificate was or may have
+/// been denied.
 pub fn latest_certificate(
     rows: &Rows,
     subject: &Subject,
@@ -65,7 +69,7 @@ pub(crate) fn latest(
     Ok((is_certain && !is_denied).then_some(held.serial))
 }
 
-/// The certificates with which a member may connect after an absence.
+/// The certificates with which a member may connect after it has been offline for a long time.
 ///
 /// These are its most recent certificate and those that a renewal has just replaced, because the member needs its
 /// existing connections to learn the outcome of the renewal.

@@ -19,10 +19,10 @@ pub struct CertificateRow {
     pub subject: Subject,
     /// Its expiry time, by the wall clock.
     pub not_after: WallTime,
-    /// The log index at which it was issued.
+    /// The index of the Raft log entry that recorded the certificate.
     pub log_index: u64,
     /// Cluster time at which it was issued.
     pub issued_ms: u64,
-    /// The certificate that it renews.
+    /// The earlier certificate that this certificate replaces, if it is a renewal.
     pub renews: Option<CertificateSerial>,
 }

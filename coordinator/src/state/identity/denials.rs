@@ -8,9 +8,9 @@
 //!
 //! The list is bounded and its version only increases. A denial is never lifted: a host that is admitted again joins
 //! under a new identity. Every handshake searches the list, so an entry is dropped once the last certificate that it
-//! could match has expired, including the grace period; from the feature level `LONG_ABSENCE` on, five years later. This is
-//! measured in cluster time, which never runs ahead of wall-clock time. An issuer's entry stays, because its certificates
-//! come from the root and the cluster does not track them.
+//! could match has expired, including the grace period. From the feature level `LONG_ABSENCE` on, the entry is kept for
+//! five more years. This is measured in cluster time, which never runs ahead of wall-clock time. An issuer's entry
+//! stays, because its certificates come from the root and the cluster does not track them.
 //!
 //! A denial that does not fit is rejected with an error, never accepted and left unenforced. Part of the capacity is
 //! reserved for removed members.
@@ -32,19 +32,20 @@ use crate::state::base::tables::tables;
 use crate::state::base::text::Subject;
 use crate::state::identity::certificates::Certificates;
 
-/// Maximum number of entries that can be requested: the list's capacity, less the reserve for removed members.
+/// The deny-list size at which ordinary denials are refused. The remaining capacity is reserved for removed members.
 pub const DENIALS_MAX: u64 = LISTED_MAX - REMOVALS_RESERVED;
-/// The capacity of the list, which equals the number of entries that a process can hold.
+/// The capacity of the deny-list. It equals the number of entries that a process's in-memory copy of the list can hold.
 pub const LISTED_MAX: u64 = DENIED_MAX as u64;
-/// Number of entries reserved for removed members.
+/// Number of deny-list entries reserved for removed members.
 const REMOVALS_RESERVED: u64 = 1_024;
-/// Maximum number of expired denials that one log entry removes.
+/// Maximum number of expired deny-list entries that are removed while one Raft log entry is applied.
 const SWEPT_PER_ENTRY_MAX: usize = 2;
-/// Allowance for clock error and for rounding to whole days.
+/// Extra time for which a deny-list entry is kept, to allow for clock error and for rounding to whole days.
 const SLACK: Duration = Duration::from_hours(48);
 
-/// The days by which [`DenialHorizon`] extends every entry: an issuer's lifetime, and the longest absence that can be
-/// configured. Part of the persisted format.
+/// The extra days for which every deny-list entry is kept once the [`DenialHorizon`] row exists. This equals an
+/// issuer's lifetime, which is also the longest time that a host can be allowed to stay offline. Part of the persisted
+/// format.
 pub const EXTENSION_DAYS: u64 = 1_826;
 /// The assumed lifetime of a certificate that the state does not know. Part of the persisted format.
 const UNKNOWN_CERTIFICATE_TTL: Duration = Duration::from_hours(90 * 24);
@@ -52,13 +53,15 @@ const UNKNOWN_CERTIFICATE_TTL: Duration = Duration::from_hours(90 * 24);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 tables! {
-    /// Denials by the version that added them, and so in chronological order.
+    /// Deny-list entries, keyed by the list version that added each entry, and so in chronological order.
     Denials = DENIALS: u64 => Denial;
-    /// The version since which each certificate or identity is denied.
+    /// The deny-list version since which each certificate or identity is denied.
     Denied = DENIED: Denial => u64;
-    /// Index of the list's entries by expiry day, in cluster time, and version.
+    /// Index of the deny-list entries, keyed by expiry day (in cluster time) and by the list version that added the
+    /// entry.
     DenialEnds = DENIAL_ENDS: (u64, u64) => ();
-    /// The cluster time after which no denial was dropped early. Exists from the feature level `LONG_ABSENCE` on.
+    /// The cluster time since which no deny-list entry has been dropped while its certificate could still be renewed.
+    /// The row exists from the feature level `LONG_ABSENCE` on.
     DenialHorizon = DENIAL_HORIZON: () => u64;
 }
 
@@ -94,7 +97,7 @@ impl Key for Denial {
     }
 }
 
-/// An expiry day and a version.
+/// The key of `DenialEnds`: a deny-list entry's expiry day, and the list version that added the entry.
 impl Key for (u64, u64) {
     fn encode(&self, out: &mut Vec<u8>) {
         self.0.encode(out);
@@ -107,7 +110,8 @@ impl Key for (u64, u64) {
     }
 }
 
-/// Denies a certificate or an identity. Denying it again keeps the original version.
+/// Adds a certificate or an identity to the deny-list. An entry that already exists keeps the list version that added
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deny {
     /// The certificate or identity to deny.
@@ -141,8 +145,8 @@ pub(crate) fn deny(cx: &mut Context<'_>, denial: &Denial) -> Result<u64, Fault> 
     add_entry(cx, denial, validity)
 }
 
-/// Denies a member as part of its removal, which must not be refused. If the entry can't be added, the member's
-/// tombstone alone blocks it.
+/// Adds a removed member to the deny-list. This never refuses, because the removal must succeed. If the entry can't be
+/// added, the registry's record of the removal still blocks the member.
 pub(crate) fn deny_removed_member(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     let denial = Denial::Identity(subject.clone());
     let is_denied = cx.change.get::<Denied>(&denial)?.is_some();
@@ -151,7 +155,7 @@ pub(crate) fn deny_removed_member(cx: &mut Context<'_>, subject: &Subject) -> Re
     }
     match validity(cx, &denial) {
         Ok(validity) => add_entry(cx, &denial, validity).map(drop),
-        // No certificate can have this subject.
+        // The subject is not a valid identity, so no certificate can have it and there is nothing to deny.
         Err(Fault::Refused(_)) => Ok(()),
         Err(unreadable) => Err(unreadable),
     }
@@ -185,7 +189,8 @@ fn validity(cx: &Context<'_>, denial: &Denial) -> Result<Option<Duration>, Fault
     })
 }
 
-/// Removes a few expired entries from the list. Once none is left, the table is not read until the next day.
+/// Removes a few expired entries from the deny-list. Once no expired entry is left, the table is not read until the
+/// next day.
 pub(crate) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
     let today = cx.now_ms / DAY_MS;
     if cx.count(Counter::DenialsSweptDay)? >= today {

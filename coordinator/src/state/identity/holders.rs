@@ -1,4 +1,5 @@
-//! Tracks the certificates of each identity: limits issuance, prunes old records, and denies all of them at once.
+//! Tracks the certificates of each identity: limits issuance, prunes old records, and can deny all of an identity's
+//! certificates at once.
 //!
 //! ```text
 //!   IssueCertificate ─► counted ──(one day)──► no longer counted ──(15 days after issue)──► pruned
@@ -28,19 +29,22 @@ pub use self::RecentCertificate as Held;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// Maximum number of certificates per identity within a day of cluster time, the longest lifetime.
+/// Maximum number of certificates issued to one identity within a day of cluster time. A day is a certificate's longest
+/// lifetime.
 ///
-/// Half of them allow a renewal every quarter of a twelve-hour lifetime. The other half are for certificates that were
-/// lost in transit, or requested by restarted processes.
+/// Half of this limit allows a renewal every quarter of a twelve-hour lifetime. The other half is for certificates that
+/// were lost in transit, or requested by restarted processes.
 pub const CERTIFICATES_PER_DAY_MAX: usize = 8;
 
-/// How long a certificate's record is kept: one day of validity, seven days of grace, and seven more.
+/// How long a certificate's record is kept: one day of validity, a seven-day grace period for renewal, and a margin of
+/// seven days.
 pub const CERTIFICATE_KEPT_MS: u64 = 15 * DAY_MS;
 
 /// Maximum number of rows written when all certificates of an identity are revoked: three deny-list rows for each.
 pub(crate) const REVOCATION_ROWS_MAX: usize = 3 * CERTIFICATES_PER_DAY_MAX;
 
-/// Maximum number of old records pruned per issued certificate. It exceeds one, so a backlog shrinks.
+/// Maximum number of old certificate records that are pruned each time a certificate is issued. Issuing adds only one
+/// record, so a backlog shrinks.
 const PRUNED_PER_ENTRY_MAX: usize = 2;
 
 tables! {
@@ -78,8 +82,9 @@ impl HolderRow {
 
     /// Whether the daily limit allows another certificate.
     ///
-    /// Cluster time stands still while the cluster is off, so a cluster that runs for an hour a day would reach the
-    /// limit. From the feature level `LONG_ABSENCE` on, an expired certificate is therefore evicted to make room.
+    /// Cluster time stands still while the cluster is off, so a cluster that runs for an hour a day would count weeks
+    /// of renewals as one day's, and reach the limit. From the feature level `LONG_ABSENCE` on, the oldest certificate
+    /// is therefore dropped from the count if it has expired by the wall clock.
     pub(in crate::state) fn make_room(&mut self, rows: &impl Lookup, now: Stamp) -> Result<bool, Unreadable> {
         if self.count(now.accrued_ms) < CERTIFICATES_PER_DAY_MAX {
             return Ok(true);
@@ -125,8 +130,8 @@ pub(crate) fn readmit(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fau
 
 /// Denies all certificates of an identity that may still be valid, but not the identity itself.
 ///
-/// Afterwards no earlier certificate can be renewed, and no token spent earlier yields another. If the identity is
-/// already denied, nothing is added to the deny-list.
+/// Afterwards no earlier certificate can be renewed, and a join token that was already spent can't yield another
+/// certificate. If the identity is already denied, nothing is added to the deny-list.
 pub(crate) fn revoke_all(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     let mut row = cx.change.get::<Holders>(subject)?.unwrap_or_default();
     row.count(cx.now_ms);

@@ -31,7 +31,7 @@ pub(crate) fn named(subject: &Subject) -> Option<Named> {
     }
 }
 
-/// The member id in a subject, whether or not that member exists.
+/// The member id in a certificate's subject, whether or not that member exists.
 pub(crate) fn member(subject: &Subject) -> Option<MemberId> {
     match named(subject)? {
         Named::Member(member) => Some(member),
@@ -39,7 +39,7 @@ pub(crate) fn member(subject: &Subject) -> Option<MemberId> {
     }
 }
 
-/// The region in a subject.
+/// The region in a certificate's subject, which is a SPIFFE id.
 pub(crate) fn region(subject: &Subject) -> Option<&str> {
     subject.as_str().strip_prefix("spiffe://")?.split('/').nth(1)
 }

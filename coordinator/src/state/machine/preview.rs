@@ -13,8 +13,8 @@ use crate::state::command::Command;
 use crate::state::{access, sensitive};
 
 impl Machine {
-    /// The approvals that the commands would need if they ran in this order. Returns the first refusal instead, unless
-    /// `skips_refused` is set.
+    /// The approvals that the commands would need if they ran in this order. If a command would be refused, returns
+    /// that refusal instead, unless `skips_refused` is set.
     pub(crate) fn preview(
         &self,
         actor: &Actor,

@@ -20,9 +20,10 @@ use crate::state::registry::residency::location;
 use crate::state::registry::sources::SourceRow;
 use crate::state::{Rows, Unreadable, query};
 
-/// Number of packs sampled to find the depots that hold a source. A source's packs are stored together.
+/// Number of packs sampled to find the depots that hold a source. A sample is enough, because a source's packs go to
+/// the same depots.
 pub(super) const LIVE_PACKS_SAMPLED: usize = 64;
-/// Number of recent snapshots that are searched for the newest one that each depot holds.
+/// Number of a source's recent snapshots that are searched to find each depot's newest snapshot.
 const SNAPSHOTS_SEARCHED: u64 = 8;
 
 pub(super) type Candidate = rules::Candidate<(DepotId, Arc<DepotRow>), Arc<Name>>;
@@ -109,30 +110,31 @@ impl Placement {
         chosen.into_iter().map(depot_of).collect()
     }
 
-    /// The depots whose receipts were invalidated once. They may hold copies that the catalog does not know of.
+    /// The active depots that were once marked as lost, which invalidated their receipts. These depots may hold copies
+    /// that the catalog does not know of.
     pub fn reactivated(&self) -> impl Iterator<Item = DepotId> {
         self.candidates.iter().filter(|it| it.depot.1.generation > 0).map(|it| it.depot.0)
     }
 
-    /// The copies that the depots could provide if all responded and had space.
+    /// The number of copies and regions that the candidate depots could provide if all responded and had space.
     pub fn possible(&self) -> Spread {
         Spread::of(self.choose(Purpose::Capability).into_iter().map(|it| &it.region))
     }
 
-    /// The copies that a new snapshot can get now.
+    /// The number of copies and regions that a new snapshot can get now.
     pub fn available(&self) -> Spread {
         let works = |it: &&Candidate| it.has_room && it.health.liveness != Liveness::Down;
         Spread::of(self.choose(Purpose::Upload).into_iter().filter(works).map(|it| &it.region))
     }
 }
 
-/// The depots that a source would use if all were healthy: as many, in as many regions, as its policy requires, or
-/// fewer if not enough are compliant.
+/// The depots that a source would use if all depots were healthy. They provide the copies and regions that the backup
+/// policy requires, or fewer if too few depots are compliant.
 pub fn depots_for(rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Vec<(DepotId, DepotRow)>, Unreadable> {
     Ok(Placement::read(rows, source, row, &DepotConditions::default())?.uploads())
 }
 
-/// The depots that hold packs of a source, whether or not they receive new ones. Lost depots are excluded.
+/// The depots that hold packs of a source, whether or not they receive new packs. Lost depots are excluded.
 pub fn holders_of(rows: &Rows, source: SourceId) -> Result<Vec<(DepotId, DepotRow)>, Unreadable> {
     let mut holders = Vec::new();
     for (depot, generation) in held(rows, source)?.into_keys() {
@@ -144,7 +146,7 @@ pub fn holders_of(rows: &Rows, source: SourceId) -> Result<Vec<(DepotId, DepotRo
     Ok(holders)
 }
 
-/// The active depots, all ranked equally.
+/// The active depots as candidates for placement, none yet preferred over another.
 pub(super) fn candidates(rows: &Rows) -> Result<Vec<Candidate>, Unreadable> {
     let (mut candidates, mut after) = (Vec::new(), None);
     loop {
@@ -171,7 +173,8 @@ pub(super) fn candidates(rows: &Rows) -> Result<Vec<Candidate>, Unreadable> {
     }
 }
 
-/// The number of sampled live packs of a source that each depot holds, by depot and generation.
+/// Samples the packs of a source's newest snapshot, and counts how many each depot holds. The key is the depot and its
+/// generation (how often it had been marked as lost) when it signed the receipt.
 pub(super) fn held(rows: &Rows, source: SourceId) -> Result<BTreeMap<(DepotId, u32), usize>, Unreadable> {
     let mut held = BTreeMap::new();
     for (pack, _) in query::live_packs(rows, source, None, LIVE_PACKS_SAMPLED)?.rows {

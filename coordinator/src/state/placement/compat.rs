@@ -8,8 +8,8 @@ use crate::state::registry::contracts::EnforcedTerms;
 use crate::state::registry::depots::DepotRow;
 use crate::state::registry::residency::location;
 
-/// Whether a depot is within the jurisdictions that a policy allows. It does not know forbidden jurisdictions and policy
-/// locks; `residency::is_compliant` does.
+/// Whether a depot is within the jurisdictions that a policy allows. Unlike `residency::is_compliant`, this function
+/// ignores forbidden jurisdictions and policy locks.
 pub fn is_lawful(rows: &Rows, terms: &EnforcedTerms, depot: &DepotRow) -> Result<bool, Unreadable> {
     let mut allowed = BTreeSet::new();
     for name in &terms.jurisdictions {

@@ -23,7 +23,7 @@ const PAGE_SNAPSHOTS: usize = 512;
 pub struct Impact {
     /// The snapshots without an intact copy, ascending.
     pub unrestorable: Vec<u64>,
-    /// The number of snapshots that have a damaged copy, and at least one but too few intact copies.
+    /// The number of snapshots that have a damaged copy and are still restorable, but have too few intact copies.
     pub degraded: u64,
     /// The depots with a damaged copy of an unrestorable or degraded snapshot.
     pub depots: BTreeSet<DepotId>,
@@ -31,7 +31,7 @@ pub struct Impact {
     pub checking: Vec<DepotId>,
 }
 
-/// The impact on a source; `None` if no copy is damaged or waits for a check.
+/// The effect of damaged copies on a source's snapshots; `None` if no copy is damaged or waits for a check.
 pub fn impact(rows: &Rows, source: SourceId) -> Result<Option<Impact>, Unreadable> {
     let Some(copies) = rows.get::<DamagedCopies>(&source)? else { return Ok(None) };
     let checking = copies.iter().filter(|(_, copy)| copy.state.request.is_some()).map(|(depot, _)| *depot).collect();
@@ -90,7 +90,7 @@ pub fn copy_state(rows: &Rows, source: SourceId, depot: DepotId) -> Result<Optio
     Ok(recorded.map(|copy| copy.state).or_else(|| stores_it.then(CopyState::default)))
 }
 
-/// The next snapshots that a depot has confirmed and must still have.
+/// The next page of the snapshots that a depot has confirmed storing and must still have.
 pub fn confirmed_page(
     rows: &Rows,
     source: SourceId,
@@ -98,7 +98,7 @@ pub fn confirmed_page(
     extent: Extent,
     after: u64,
 ) -> Result<ConfirmedPage, Unreadable> {
-    // Only a full snapshot drops packs.
+    // Only a full snapshot drops packs from the pack list, so the newest chain starts at `last_drop`.
     let chain_start =
         query::head(rows, &source)?.filter(|_| extent == Extent::NewestChain).map_or(0, |it| it.last_drop);
     let wanted = uncollected(rows, source)?.without(&Sequences::range(0, after.max(chain_start.saturating_sub(1))));

@@ -10,11 +10,12 @@ use crate::state::catalog::retention::snapshot_at;
 use crate::state::catalog::retention::tombstones;
 use crate::state::{Rows, Unreadable, query};
 
-/// Number of retained snapshots sampled before all are counted. Losing a depot loses a consecutive range, so an evenly
-/// spaced sample finds most losses, and keeps the cost of `status` independent of the history's length.
+/// Number of retained snapshots that are sampled to decide whether a full count of lost snapshots is needed. A lost
+/// depot takes a consecutive range of snapshots with it, so an evenly spaced sample finds most losses. Sampling keeps
+/// the cost of `status` independent of the history's length.
 const SNAPSHOTS_SAMPLED: u64 = 8;
 
-/// Whether a depot has confirmed a snapshot, but no copy of it is known now, not even a damaged one.
+/// Whether a snapshot is lost: a depot once confirmed storing it, but no copy is known now, not even a damaged one.
 pub(crate) fn is_lost(rows: &Rows, source: SourceId, sequence: u64) -> Result<bool, Unreadable> {
     if !confirmed(rows, source, sequence)?.is_empty()
         || query::copies(rows, manifest_entry(source, sequence).0)?.is_empty()
@@ -26,7 +27,8 @@ pub(crate) fn is_lost(rows: &Rows, source: SourceId, sequence: u64) -> Result<bo
     Ok(snapshot_holders(rows, &id, &row)?.is_empty())
 }
 
-/// The number of a source's retained snapshots that are lost; 0 if none in the sample is.
+/// The number of a source's retained snapshots that are lost. Checks a sample first, and returns 0 if no sampled
+/// snapshot is lost.
 pub(crate) fn count_lost(rows: &Rows, source: SourceId) -> Result<u64, Unreadable> {
     if !has_lost_a_depot(rows, source)? {
         return Ok(0);

@@ -1,8 +1,8 @@
 //! Finds the depots that hold a complete snapshot, and checks whether they satisfy the source's current policy.
 //!
-//! A depot stores a manifest only after every pack that it needs, and then confirms it with a receipt
-//! ([`manifest_entry`]). Depots of release 0.1.0 confirm no manifests, so their pack receipts are used instead. The
-//! result is computed on each read; no row depends on it.
+//! A depot stores a manifest only after every pack that the manifest needs, and then confirms the manifest with a
+//! receipt ([`manifest_entry`]). Depots of release 0.1.0 confirm no manifests, so their pack receipts are used instead.
+//! The result is computed on each read; no state row depends on it.
 
 use std::collections::BTreeSet;
 
@@ -25,10 +25,11 @@ use crate::state::registry::residency::allows;
 use crate::state::registry::residency::is_active;
 use crate::state::{Rows, Unreadable, query};
 
-/// Number of a snapshot's packs that are sampled for a depot that confirms no manifests.
+/// Number of a snapshot's packs whose receipts are sampled to decide whether a depot holds the snapshot. Used for
+/// depots that send no receipts for manifests.
 const PACKS_SAMPLED: usize = 16;
 
-/// Number of recent snapshots for which a depot is asked to resend a lost confirmation.
+/// Number of recent snapshots that are checked for a missing manifest receipt, which the depot is then asked to resend.
 const CONFIRMATIONS_CHECKED: u64 = 64;
 
 /// The depots that hold the manifest and every pack of a snapshot. Lost depots and damaged copies are left out.
@@ -36,8 +37,8 @@ pub fn snapshot_holders(rows: &Rows, id: &SnapshotId, row: &SnapshotRow) -> Resu
     let mut holders = intact(rows, row.source, row.facts.sequence)?;
     let damaged = damaged_in(rows, row.source, row.facts.sequence)?;
     for depot in pack_holders(rows, id, row.source)? {
-        // A failed verification voids a depot's confirmations. Such a depot must not be mistaken for one of release
-        // 0.1.0, which never confirms manifests.
+        // Pack receipts suffice only for depots of release 0.1.0, which never confirm manifests. A failed verification
+        // voids a newer depot's manifest confirmations, and that depot must not be mistaken for an old one.
         if !damaged.contains(&depot) && !has_confirmed(rows, row.source, depot, CONFIRMS_MANIFESTS)? {
             holders.insert(depot);
         }
@@ -67,8 +68,9 @@ pub fn is_protected_now(
         holders.retain(|depot| conditions.of(depot).is_reachable());
         satisfies(rows, &source.terms, &residency, &holders)
     };
-    // Confirmations usually suffice, and need no read of the snapshot's packs. If a snapshot left the pending list
-    // without being marked as protected, only confirmations count, because its pack receipts are no longer tracked.
+    // The depots' manifest receipts usually suffice, and checking them needs no read of the pack list. If a snapshot
+    // left `PendingSnapshots` without being marked as protected, its pack receipts are no longer tracked, so only
+    // manifest receipts count.
     Ok(suffice(intact(rows, row.source, row.facts.sequence)?)?
         || (is_marked && suffice(snapshot_holders(rows, id, row)?)?))
 }
@@ -84,8 +86,8 @@ pub enum BaseState {
     Lost,
 }
 
-/// The state of the snapshot with a sequence number; `None` if there is none, or if automatic failover is off
-/// and the snapshot is not damaged.
+/// The availability of the snapshot `sequence` as a base for increments. Returns `None` if there is no such snapshot,
+/// or if automatic failover is off and the snapshot is not damaged.
 pub fn base_state(
     rows: &Rows,
     source: SourceId,
@@ -103,13 +105,14 @@ pub fn base_state(
     Ok((is_damaged || settings(rows)?.is_automatic).then_some(state))
 }
 
-/// The depots that confirm manifests of a source: all that an upload or replication of it has reached.
+/// The depots that send receipts for a source's manifests. These are all depots that have received data of the source,
+/// by upload or replication.
 pub fn confirming(rows: &Rows, source: SourceId) -> Result<BTreeSet<DepotId>, Unreadable> {
     confirmed(rows, source, CONFIRMS_MANIFESTS)
 }
 
-/// The sequence numbers, up to `newest`, of recent manifests that a depot has confirmed. The first manifest is checked
-/// too, because a depot that the source stopped using long ago has only older ones.
+/// The sequence numbers, up to `newest`, of recent manifests that a depot has confirmed. The source's first manifest is
+/// checked too, because a depot that the source stopped using long ago has none of the recent manifests.
 pub fn confirmed_by(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) -> Result<Vec<u64>, Unreadable> {
     let recent = newest.saturating_sub(CONFIRMATIONS_CHECKED).max(1).saturating_add(1)..=newest;
     let (mut found, prunable) = (Vec::new(), tombstones(rows, source)?.prunable());
@@ -131,8 +134,8 @@ pub fn unconfirmed(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) -
     Ok(missing)
 }
 
-/// The depots that hold data of a source although its policy forbids them. Replication starts with the first snapshot
-/// and uploads add to the newest, so a depot that holds anything holds packs of one of the two.
+/// The depots that hold data of a source although the source's policy forbids those depots. Checking the packs of the
+/// first and the newest snapshot is enough: replication starts with the first snapshot, and uploads deliver the newest.
 pub fn forbidden_holders(rows: &Rows, source: SourceId) -> Result<Vec<DepotRow>, Unreadable> {
     let mut holders: BTreeSet<DepotId> = holders_of(rows, source)?.into_iter().map(|(depot, _)| depot).collect();
     for (first, _) in query::snapshots(rows, source, Some(2), 1)?.rows {
@@ -152,7 +155,8 @@ pub fn forbidden_holders(rows: &Rows, source: SourceId) -> Result<Vec<DepotRow>,
     Ok(forbidden)
 }
 
-/// Whether a higher feature level would activate residency, which deletes forbidden copies. An operator has to decide that.
+/// Whether raising the feature level would start to enforce residency rules, and so delete existing copies in forbidden
+/// depots. Only an operator may decide to raise the level then.
 pub fn would_delete_copies(rows: &Rows) -> Result<bool, Unreadable> {
     let (mut after, mut has_more) = (None, !is_active(rows)?);
     while has_more {
@@ -190,7 +194,8 @@ fn intact(rows: &Rows, source: SourceId, sequence: u64) -> Result<BTreeSet<Depot
     Ok(depots)
 }
 
-/// The depots that have receipted the packs that a snapshot added; if it added none, those that hold an earlier pack.
+/// The depots that have signed receipts for the packs that a snapshot added. If the snapshot added no packs, returns
+/// the depots that hold an earlier pack.
 fn pack_holders(rows: &Rows, id: &SnapshotId, source: SourceId) -> Result<BTreeSet<DepotId>, Unreadable> {
     let added = query::snapshot_packs(rows, id)?.unwrap_or_default().added;
     let mut packs: Vec<PackId> = added.iter().map(|pack| pack.pack).take(PACKS_SAMPLED).collect();

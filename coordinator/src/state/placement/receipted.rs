@@ -13,9 +13,11 @@ use crate::state::catalog::retention::tombstones;
 use crate::state::registry::depots::{DepotRow, DepotState};
 use crate::state::{Rows, Unreadable, query};
 
-/// Number of pending snapshots checked per call. Later ones are checked once these have receipts.
+/// Number of snapshots still waiting for copies that one call checks for missing receipts. Later snapshots are checked
+/// once the earlier ones have their receipts.
 const PENDING_SAMPLED: usize = 16;
-/// Number of snapshots before the last pack drop that are checked for stale receipts.
+/// Number of older snapshots that are checked for receipts from before a depot was marked as lost. The check goes back
+/// from the newest snapshot that dropped a pack.
 const SNAPSHOTS_SAMPLED: usize = 64;
 
 /// The depots that have a valid receipt for a pack.
@@ -38,8 +40,9 @@ pub fn lacks_receipts(rows: &Rows, source: SourceId, depot: DepotId, row: &Depot
         || has_stale_receipts(rows, source, depot)?)
 }
 
-/// Whether a recent retained snapshot has a pack that the depot signed for only before it was lost, and that another depot
-/// can supply. The live packs do not show this once a full snapshot has replaced them.
+/// Whether a recent retained snapshot has a pack with a stale receipt from this depot, and another depot can supply
+/// that pack. A receipt is stale if it predates the depot being marked as lost. Checking only the newest snapshot would
+/// miss packs that a full snapshot has replaced.
 fn has_stale_receipts(rows: &Rows, source: SourceId, depot: DepotId) -> Result<bool, Unreadable> {
     let last_drop = query::head(rows, &source)?.map_or(0, |head| head.last_drop);
     let collected = tombstones(rows, source)?.collected;
@@ -55,16 +58,17 @@ fn has_stale_receipts(rows: &Rows, source: SourceId, depot: DepotId) -> Result<b
     Ok(false)
 }
 
-/// The sequence numbers, ascending, of snapshots that added packs which lack copies and have no receipt from this
-/// depot.
+/// The sequence numbers, ascending, of the snapshots that need receipts from this depot. Such a snapshot added a pack
+/// that has too few copies, and the depot has not signed for that pack.
 ///
-/// For a healthy source no pack lacks copies, so no packs are read. Otherwise a few live packs after `from` are
-/// sampled, and repeated calls with different values of `from` find all such snapshots.
+/// For a healthy source no pack lacks copies, so no packs are read. Otherwise a few of the newest snapshot's packs are
+/// sampled, starting after `from`. Repeated calls with different values of `from` find all such snapshots.
 pub fn unsigned(rows: &Rows, source: SourceId, depot: DepotId, from: PackId) -> Result<Vec<u64>, Unreadable> {
     let has_signed =
         |pack| -> Result<bool, Unreadable> { Ok(query::copies(rows, pack)?.iter().any(|(by, _)| *by == depot)) };
     let mut unsigned = BTreeSet::new();
-    // Packs that older snapshots added keep them pending, even if those packs are no longer live.
+    // An older snapshot stays pending while the packs that it added lack copies, even if the newest snapshot no longer
+    // lists those packs.
     for ((_, sequence), waiting) in rows.list::<PendingSnapshots>(source.as_bytes(), None, PENDING_SAMPLED)? {
         let added_packs = query::snapshot_packs(rows, &waiting.snapshot)?.unwrap_or_default().added;
         if let Some(first) = added_packs.first()

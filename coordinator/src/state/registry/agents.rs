@@ -29,7 +29,7 @@ pub struct AgentRow {
     pub name: Name,
     /// The site where it runs.
     pub site: Name,
-    /// Its identity.
+    /// The identity in the agent's certificates.
     pub subject: Subject,
     /// Whether the agent is active or retired.
     pub state: AgentState,
@@ -66,7 +66,7 @@ pub struct NewAgent {
     pub agent: AgentId,
     /// Its name.
     pub name: Name,
-    /// Its identity.
+    /// The identity in the agent's certificates.
     pub subject: Subject,
 }
 
@@ -89,7 +89,7 @@ pub struct RetireAgent {
 }
 
 impl NewAgent {
-    /// Registers the agent at the site of its token.
+    /// Registers the agent at the site that its join token names.
     pub(in crate::state) fn register(&self, cx: &mut Context<'_>, site: Name) -> Result<(), Fault> {
         cx.need_none::<Agents>(&self.agent, ResourceKind::Agent)?;
         cx.need_none::<AgentNames>(&self.name, ResourceKind::Agent)?;

@@ -1,4 +1,5 @@
-//! Backup policies as stored in the log and the rows, and the terms that the state machine enforces.
+//! Backup policies as stored in the Raft log and the state rows, and the parts of a policy (its terms) that the state
+//! machine enforces.
 //!
 //! ```text
 //!   the proposer validates the policy ─► BackupPolicyDocument ─► every member checks its bounds ─► EnforcedTerms
@@ -29,7 +30,8 @@ pub use self::{
     BackupPolicyDocument as ContractDocument, EnforcedTerms as ContractTerms, InvalidPolicyDocument as ContractUnfit,
 };
 
-/// Maximum size of a document: several times that of a policy with the most windows, blackouts and jurisdictions.
+/// Maximum size of a backup policy's JSON. It is several times the size of a policy with the maximum number of windows,
+/// blackouts and jurisdictions.
 pub const CONTRACT_BYTES_MAX: usize = 16 * 1024;
 
 /// Maximum number of jurisdiction rows that a policy change writes, for the old and the new policy together.
@@ -38,7 +40,7 @@ pub(crate) const JURISDICTION_ROWS_MAX: usize = 2 * JURISDICTIONS_MAX;
 tables! {
     /// The backup policy of each source.
     Contracts = CONTRACTS: SourceId => BackupPolicyDocument;
-    /// The journal of each source whose policy was ever continuous.
+    /// The journal history of each source whose backup policy was ever continuous.
     Journals = JOURNALS: SourceId => History;
 }
 
@@ -108,7 +110,7 @@ impl BackupPolicyDocument {
         &self.contract
     }
 
-    /// The bytes.
+    /// The policy's stored JSON bytes.
     pub const fn as_bytes(&self) -> &[u8] {
         &self.bytes
     }
@@ -147,7 +149,8 @@ pub struct EnforcedTerms {
 }
 
 impl EnforcedTerms {
-    /// Extracts the terms of a backup policy. Refuses a policy that is out of bounds.
+    /// Extracts the parts of a backup policy that the state machine enforces. Refuses a policy with values out of
+    /// range.
     pub(in crate::state) fn of(document: &BackupPolicyDocument) -> Result<Self, Refusal> {
         let BackupPolicy { rpo_s, copies, regions, jurisdictions, .. } = &document.contract;
         document.contract.check_bounds().map_err(|_| Refusal::BadContract)?;
@@ -156,12 +159,13 @@ impl EnforcedTerms {
         Ok(Self { rpo_s: *rpo_s, copies: *copies, regions: *regions, jurisdictions })
     }
 
-    /// Adds a reference to each jurisdiction in the terms. All of them must exist.
+    /// Increments the reference count of each jurisdiction that the policy allows. All of these jurisdictions must
+    /// exist.
     pub(in crate::state) fn refer(&self, cx: &mut Context<'_>) -> Result<(), Fault> {
         self.jurisdictions.iter().try_for_each(|name| cx.refer_to_jurisdiction(name))
     }
 
-    /// Releases the references to the terms' jurisdictions.
+    /// Decrements the reference count of each jurisdiction that the policy allows.
     pub(in crate::state) fn release(&self, cx: &mut Context<'_>) -> Result<(), Fault> {
         self.jurisdictions.iter().try_for_each(|name| cx.release_jurisdiction(name))
     }

@@ -1,4 +1,4 @@
-//! The registry of depots: where each is, and whether its copies count.
+//! The registry of depots: where each is, and whether its copies count towards backup policies.
 //!
 //! ```text
 //!   joins ─► active ◄──► draining
@@ -7,8 +7,8 @@
 //!              lost ◄───────┘     back from lost: a new generation, with no receipts
 //! ```
 //!
-//! Copies in a lost depot do not count. If the depot returns, its earlier copies still do not count until they are
-//! reconciled.
+//! Copies in a lost depot do not count. If the depot returns, its earlier copies still do not count until it has signed
+//! new receipts for them.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::DepotId;
@@ -37,13 +37,14 @@ pub struct DepotRow {
     pub name: Name,
     /// The site where it is located.
     pub site: Name,
-    /// Its identity.
+    /// The identity in the depot's certificates.
     pub subject: Subject,
-    /// Whether it is trusted with copies.
+    /// Whether the depot is active, draining or lost.
     pub state: DepotState,
-    /// Number of times that the depot was marked as lost. Receipts of an earlier generation do not count.
+    /// Number of times that the depot was marked as lost. Each receipt records this number, and receipts with a lower
+    /// number are no longer valid.
     pub generation: u32,
-    /// Its capacity, key and address.
+    /// The depot's capacity, receipt-signing key and address.
     pub facts: DepotFacts,
 }
 
@@ -52,20 +53,20 @@ pub struct DepotRow {
 pub struct DepotFacts {
     /// The depot's capacity.
     pub capacity_bytes: u64,
-    /// The key that its receipts are signed with.
+    /// The public key that verifies the depot's receipts.
     pub key: PublicKey,
     /// The address at which agents reach the depot.
     pub address: Address,
 }
 
-/// Whether a depot is trusted with copies.
+/// Whether a depot accepts new packs, and whether its copies count towards backup policies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DepotState {
     /// The depot accepts packs.
     Active,
-    /// The depot's copies count, but it receives no new packs and is being emptied.
+    /// The depot receives no new packs and is being emptied. Its copies still count towards backup policies.
     Draining,
-    /// The depot's copies do not count.
+    /// The depot was marked as lost, so its copies do not count towards backup policies.
     Lost,
 }
 
@@ -76,9 +77,9 @@ pub struct NewDepot {
     pub depot: DepotId,
     /// Its name.
     pub name: Name,
-    /// Its identity.
+    /// The identity in the depot's certificates.
     pub subject: Subject,
-    /// Its capacity, key and address.
+    /// The depot's capacity, receipt-signing key and address.
     pub facts: DepotFacts,
 }
 
@@ -87,7 +88,7 @@ pub struct NewDepot {
 pub struct SetDepotState {
     /// The depot.
     pub depot: DepotId,
-    /// The state that the caller saw.
+    /// The state that the caller expects the depot to be in.
     pub from: DepotState,
     /// The new state.
     pub to: DepotState,
@@ -98,7 +99,7 @@ pub struct SetDepotState {
 pub struct ChangeDepot {
     /// The depot.
     pub depot: DepotId,
-    /// The new values.
+    /// The depot's new capacity, key and address.
     pub facts: DepotFacts,
 }
 
@@ -131,7 +132,7 @@ impl Effect for RemoveDepot {
 }
 
 impl NewDepot {
-    /// Registers the depot at the site of its token.
+    /// Registers the depot at the site that its join token names.
     pub(in crate::state) fn register(&self, cx: &mut Context<'_>, site: Name) -> Result<(), Fault> {
         cx.need_none::<Depots>(&self.depot, ResourceKind::Depot)?;
         cx.need_none::<DepotNames>(&self.name, ResourceKind::Depot)?;

@@ -7,10 +7,10 @@
 //! ```
 //!
 //! Ids are never reused, and a member that joins with a token must bring an unknown id. Each boot must present a higher
-//! count than the last, which rejects a data directory that was rolled back or copied. Only the configuration
-//! determines whether a member votes. A certificate name belongs to a member only if it matches the member's region and
-//! the name in its first certificate. The entry that removes a member also denies it; if the deny-list is full, the
-//! tombstone alone blocks it.
+//! count than the last, which rejects a data directory that was rolled back or copied. Only the Raft configuration
+//! determines whether a member votes. A certificate subject belongs to a member only if it names the member's region
+//! and equals the subject of the member's first certificate. The log entry that removes a member also adds the member
+//! to the deny-list. If that list is full, the tombstone alone blocks the member.
 
 use serde::{Deserialize, Serialize};
 
@@ -43,11 +43,11 @@ tables! {
 pub struct MemberRow {
     /// The member's name, region and addresses; `None` if it was never registered.
     pub details: Option<MemberDetails>,
-    /// The number of its latest boot.
+    /// The boot number that the member reported last, which increases with each start.
     pub boot: u64,
     /// The member's role in the cluster.
     pub state: MemberState,
-    /// The subject of its certificates; `None` before the first is issued.
+    /// The subject of the member's certificates; `None` before its first certificate is issued.
     pub subject: Option<Subject>,
 }
 
@@ -58,7 +58,7 @@ pub struct MemberDetails {
     pub name: Name,
     /// The member's region.
     pub region: Name,
-    /// The address at which its peers reach it.
+    /// The address at which other members reach this member.
     pub peer_address: Address,
     /// The address at which clients reach it.
     pub api_address: Address,
@@ -98,35 +98,38 @@ pub struct RetireMember {
 pub struct MemberBooted {
     /// The member.
     pub member: MemberId,
-    /// The boot number, which is counted in the data directory.
+    /// The number of times that the member has started, as counted in its data directory.
     pub boot: u64,
 }
 
 impl MemberRow {
-    /// Whether a subject belongs to this member: it must match the member's region and its first certificate.
+    /// Whether a certificate subject belongs to this member. The subject must name the member's region, and equal the
+    /// subject of the member's first certificate.
     pub(in crate::state) fn is_named(&self, subject: &Subject) -> bool {
         let is_here = |it: &MemberDetails| spiffe::region(subject) == Some(it.region.as_str());
         self.details.as_ref().is_none_or(is_here) && self.subject.as_ref().is_none_or(|known| known == subject)
     }
 
-    /// Whether the member may be registered in this region. A known region never changes, because the subject includes
-    /// it.
+    /// Whether the member may be registered in this region. Once recorded, a member's region never changes, because the
+    /// region is part of its certificate subject.
     fn allows_region(&self, region: &Name) -> bool {
         let is_named_so = |subject| spiffe::region(subject) == Some(region.as_str());
         self.details.as_ref().is_none_or(|it| it.region == *region) && self.subject.as_ref().is_none_or(is_named_so)
     }
 }
 
-/// Whether these rows prove that a subject is not a member: the member was removed, or has a different subject.
+/// Whether the state proves that a certificate subject is not a member's: the member with that id was removed, or has a
+/// different subject.
 ///
-/// A subject without a row may belong to a member whose registration is not in these rows yet.
+/// An unknown member id proves nothing, because this copy of the state may not have the member's registration yet.
 pub fn is_shut_out(rows: &Rows, subject: &Subject) -> Result<bool, Unreadable> {
     let Some(member) = spiffe::member(subject) else { return Ok(true) };
     let row = rows.get::<Members>(&member)?;
     Ok(row.is_some_and(|row| row.state == MemberState::Removed || !row.is_named(subject)))
 }
 
-/// Records a member's subject when it gets its first certificate. Does nothing for other identities.
+/// Records a member's certificate subject when the member gets its first certificate. Does nothing if the subject is
+/// not a member's.
 pub(crate) fn name(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     let Some(member) = spiffe::member(subject) else { return Ok(()) };
     let row = cx.need::<Members>(&member, ResourceKind::Member)?;
@@ -218,7 +221,8 @@ impl Effect for MemberBooted {
     }
 }
 
-/// Updates the registry for a new configuration. Members that have left the configuration are removed permanently.
+/// Updates the member registry for a new Raft configuration. Members that have left the configuration are removed
+/// permanently.
 pub(crate) fn sync_with_configuration(cx: &mut Context<'_>, new: &Configuration) -> Result<(), Fault> {
     let mut members = cx.configuration.members();
     members.extend(new.members());
@@ -240,8 +244,8 @@ pub(crate) fn sync_with_configuration(cx: &mut Context<'_>, new: &Configuration)
     Ok(())
 }
 
-/// Retires all registered members that are not in the Raft configuration, so that no earlier request can add them to
-/// it. Their ids are never reused.
+/// Retires all registered members that are not in the Raft configuration, so that a request made earlier can't still
+/// add them to the cluster. Their ids are never reused.
 pub(crate) fn retire_unjoined(cx: &mut Context<'_>) -> Result<(), Fault> {
     let mut after = None;
     loop {

@@ -1,9 +1,9 @@
 //! The registry of operators and their roles.
 //!
-//! At least one operator who can operate the cluster always remains. Policy decides what a role may do, before a
-//! command is proposed. The entry that removes an operator also denies their certificates and invalidates tokens minted
-//! for or by them, so nothing becomes valid again if they are added back. If the deny-list has no space for this, the
-//! removal is rejected.
+//! At least one operator who can operate the cluster always remains. The access policy decides what a role may do,
+//! before a command is proposed. The log entry that removes an operator also denies their certificates and invalidates
+//! tokens minted for or by them, so nothing becomes valid again if they are added back. If the deny-list has no space
+//! for this, the removal is rejected.
 
 use std::collections::BTreeSet;
 
@@ -134,11 +134,12 @@ impl Effect for RemoveOperator {
     }
 }
 
-/// Whether an actor may still act: an operator's role may have been removed between the leader's decision and this
-/// entry.
+/// Whether an actor is still authorised when its command is applied. An operator may have lost a role since the leader
+/// authorised the request.
 ///
-/// Policy is not evaluated again, since members may run different releases. An operator must be registered with the
-/// role `operator`, unless nobody has that role yet. Other actors always pass.
+/// The access policy is not evaluated again, since members may run different releases and could disagree. An operator
+/// must be registered with the role `operator`, unless nobody has that role yet. Actors that are not operators always
+/// pass.
 pub(crate) fn can_operate(cx: &Context<'_>, actor: &Actor) -> Result<bool, Fault> {
     let Actor::Identity(subject) = actor else { return Ok(true) };
     if !is_operator(subject) {
@@ -164,8 +165,8 @@ pub(crate) fn has_role(cx: &Context<'_>, actor: &Actor, roles: &[OperatorRole]) 
     Ok(registered(cx, actor)?.is_some_and(|(_, row)| roles.iter().any(|role| row.roles.contains(role))))
 }
 
-/// Whether an operator has been registered continuously since the log index `since`. Always true for other actors, and
-/// while nobody has the role `operator`.
+/// Whether an operator has been registered continuously since the log index `since`. Always true for actors that are
+/// not operators, and while nobody has the role `operator`.
 pub(crate) fn is_registered_since(cx: &Context<'_>, actor: &Actor, since: u64) -> Result<bool, Fault> {
     let Actor::Identity(subject) = actor else { return Ok(true) };
     if !is_operator(subject) || cx.count(Counter::OperatorsInCharge)? == 0 {

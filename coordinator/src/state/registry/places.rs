@@ -1,7 +1,8 @@
 //! The registry of jurisdictions, regions and sites.
 //!
-//! A place that is referenced can't be removed or moved, so relabelling never makes the data stored there
-//! non-compliant. The countries of a jurisdiction can change; packs are then re-evaluated.
+//! A jurisdiction, region or site that is still referenced can't be removed or moved, so relabelling never makes the
+//! data stored there non-compliant. The countries of a jurisdiction can change; the compliance of stored packs is then
+//! checked again.
 
 use std::collections::BTreeSet;
 
@@ -29,36 +30,36 @@ tables! {
 /// A legal territory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JurisdictionRow {
-    /// The countries that it covers: one, or a group.
+    /// The countries that the jurisdiction covers: a single country, or a group.
     pub codes: BTreeSet<CountryCode>,
-    /// Number of regions and sources that refer to it.
+    /// Number of regions and sources that refer to the jurisdiction.
     pub references: u32,
 }
 
-/// A failure domain.
+/// A region: a group of sites that may fail together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegionRow {
     /// The region's jurisdiction.
     pub jurisdiction: JurisdictionName,
-    /// Number of sites and members that refer to it.
+    /// Number of sites and members that refer to the region.
     pub references: u32,
 }
 
-/// A location.
+/// A site: a location where agents and depots run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiteRow {
     /// The site's region.
     pub region: Name,
-    /// Number of depots and agents that refer to it.
+    /// Number of depots and agents that refer to the site.
     pub references: u32,
 }
 
 /// Defines a jurisdiction, or changes what it covers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PutJurisdiction {
-    /// The country's code, or the group's name.
+    /// The jurisdiction's name: a country code, or the name of a group of countries.
     pub name: JurisdictionName,
-    /// ISO 3166-1 codes of the countries that it covers; for a country its own.
+    /// ISO 3166-1 codes of the countries that the jurisdiction covers. A single country lists only its own code.
     pub codes: BTreeSet<CountryCode>,
 }
 
@@ -205,14 +206,14 @@ macro_rules! references {
     ($($refer:ident, $release:ident, $name:ident, $table:ident, $thing:ident;)*) => {
         impl Context<'_> {
             $(
-                /// Increments the reference count of a place, which must exist.
+                /// Increments the reference count of a jurisdiction, region or site, which must exist.
                 pub(in crate::state) fn $refer(&mut self, name: &$name) -> Result<(), Fault> {
                     let mut row = self.need::<$table>(name, ResourceKind::$thing)?;
                     row.references = row.references.saturating_add(1);
                     self.put::<$table>(name, &row)
                 }
 
-                /// Decrements the reference count of a place.
+                /// Decrements the reference count of a jurisdiction, region or site.
                 pub(in crate::state) fn $release(&mut self, name: &$name) -> Result<(), Fault> {
                     let mut row = self.need::<$table>(name, ResourceKind::$thing)?;
                     row.references = row.references.saturating_sub(1);

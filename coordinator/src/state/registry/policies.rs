@@ -20,15 +20,15 @@ use crate::state::registry::sources::{SourceRow, Sources};
 const DEFAULTS_MAX: usize = 256;
 
 tables! {
-    /// The defaults per environment or tag, sorted by scope.
+    /// The default residency rules per environment or tag, sorted by scope.
     Defaults = RESIDENCY_DEFAULTS: () => Vec<ResidencyDefault>;
-    /// The lock of each locked source.
+    /// The policy lock of each source that has one.
     Locks = POLICY_LOCKS: SourceId => SignedLock;
-    /// The latest reports of agents and depots on each source's policy.
+    /// For each source, the latest results of the agents' and depots' own checks of its residency policy.
     PolicyReports = POLICY_REPORTS: SourceId => Vec<(Suspect, HostReport)>;
 }
 
-/// An operator's request about residency.
+/// Applies an operator's request about data residency, such as a new default rule or policy lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeResidency(pub Change);
 
@@ -70,13 +70,15 @@ impl Effect for ChangeResidency {
                 let stored = cx.change.get::<Locks>(source)?.filter(|stored| !replaces_key || stored.key == lock.key);
                 lock.verify_after(*source, stored.as_ref()).map_err(|_| Refusal::BadLock)?;
                 cx.put::<Locks>(source, lock)?;
-                // Clear old rejections. A host that also rejects this lock will report that again.
+                // Clear the hosts' reports that they rejected an earlier policy lock. A host that also rejects the new
+                // lock will report that again.
                 let mut reports = cx.change.get::<PolicyReports>(source)?.unwrap_or_default();
                 for (_, report) in &mut reports {
                     report.rejected = None;
                 }
                 cx.put::<PolicyReports>(source, &reports)?;
-                // The lock may change which copies are compliant.
+                // The policy lock may change which copies are compliant. A new `terms_version` has the packs checked
+                // again.
                 cx.put::<Sources>(source, &SourceRow { terms_version: row.terms_version.saturating_add(1), ..row })?;
                 wake_depots(cx)?;
             }
@@ -93,7 +95,7 @@ pub struct ReportPolicy {
     pub source: SourceId,
     /// The agent or depot.
     pub host: Suspect,
-    /// The result.
+    /// The result of the host's policy check.
     pub report: HostReport,
 }
 
@@ -123,7 +125,8 @@ impl Effect for ReportPolicy {
     }
 }
 
-/// Checks and audits a source's new backup policy. Under a lock, its rules may only change to the signed ones.
+/// Checks and audits a source's new backup policy. If the source has a policy lock, the residency rules may only change
+/// to the rules signed in that lock.
 pub(crate) fn policy_changes(
     cx: &mut Context<'_>,
     source: SourceId,

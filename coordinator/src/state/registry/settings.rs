@@ -1,4 +1,5 @@
-//! Cluster-wide rows on which changes of the registry depend: the feature level, and the version of the depots' orders.
+//! Cluster-wide state that the registry's commands depend on: the feature level, and the version counter that tells
+//! depots to fetch new orders.
 
 use serde::{Deserialize, Serialize};
 use strongroom_retention::deletions::TRASH_MS_DEFAULT;
@@ -13,10 +14,10 @@ tables! {
     RetentionSettings = RETENTION_SETTINGS: () => Settings;
 }
 
-/// The settings of all sources.
+/// The retention settings that apply to all sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
-    /// The trash period.
+    /// How long a forgotten snapshot stays in the trash before it can be deleted.
     pub trash_ms: u64,
     /// Increases whenever depots have new orders.
     pub orders_version: u64,
@@ -28,7 +29,7 @@ impl Default for Settings {
     }
 }
 
-/// Stores the settings with a new version, so that depots ask for their orders.
+/// Stores the retention settings and increments `orders_version`, so that depots fetch their orders again.
 pub(crate) fn announce(cx: &mut Context<'_>, settings: Settings) -> Result<(), Fault> {
     let orders_version = settings.orders_version.saturating_add(1);
     cx.put::<RetentionSettings>(&(), &Settings { orders_version, ..settings })

@@ -36,7 +36,7 @@ tables! {
 pub struct SourceFacts {
     /// The name that an operator gave the source.
     pub name: SourceName,
-    /// The kind of system.
+    /// The kind of database or other system that is backed up.
     pub engine: Engine,
     /// The home domain, whose keys encrypt the source.
     pub domain: DomainId,
@@ -55,9 +55,10 @@ pub struct SourceFacts {
 pub struct SourceRow {
     /// The source's metadata.
     pub facts: SourceFacts,
-    /// The terms of its backup policy.
+    /// The parts of the source's backup policy that the state machine enforces.
     pub terms: EnforcedTerms,
-    /// Incremented whenever the terms change. Packs that were checked under an older version are checked again.
+    /// Incremented whenever the source's policy changes. Packs whose copies were checked against an older version of
+    /// the policy are checked again.
     pub terms_version: u32,
     /// Whether scheduled runs are suspended.
     pub is_paused: bool,
@@ -89,7 +90,8 @@ pub struct RegisterSource {
     pub contract: BackupPolicyDocument,
 }
 
-/// Changes a source's backup policy. Snapshots marked as protected keep that mark; later ones must meet the new terms.
+/// Changes a source's backup policy. Snapshots marked as protected keep that mark; later snapshots must meet the new
+/// policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetContract {
     /// The source.

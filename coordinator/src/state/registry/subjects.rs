@@ -1,7 +1,8 @@
 //! Checks whether the SPIFFE id in a certificate belongs to a registered agent, depot, member or operator.
 //!
-//! The id's last part selects a host's row, and the row must match the full id, so that the same number with another
-//! place or role is not accepted. Operators are looked up by the full id.
+//! A host is looked up by the host id at the end of the SPIFFE id. Its registered subject must then match the full
+//! SPIFFE id, so that the same host id with another region or role is not accepted. Operators are looked up by the full
+//! id.
 
 use crate::state::base::context::Context;
 use crate::state::base::outcome::{Fault, Refusal, ResourceKind};
@@ -13,7 +14,7 @@ use crate::state::registry::depots::Depots;
 use crate::state::registry::members::{MemberState, Members};
 use crate::state::registry::operators::OperatorIdentities;
 
-/// The refusal for a subject that is unknown, retired or removed; `None` if it is registered.
+/// The refusal for a certificate subject that is unknown, retired or removed; `None` if it is registered.
 pub(crate) fn registration_refusal(rows: &impl Lookup, subject: &Subject) -> Result<Option<Refusal>, Unreadable> {
     let missing = |thing| Some(Refusal::Missing(thing));
     let found = match named(subject) {
@@ -42,7 +43,7 @@ pub(crate) fn registration_refusal(rows: &impl Lookup, subject: &Subject) -> Res
     Ok(found)
 }
 
-/// Refuses a subject that is unknown, retired or removed.
+/// Refuses a certificate subject that is unknown, retired or removed.
 pub(crate) fn require_registered(cx: &Context<'_>, subject: &Subject) -> Result<(), Fault> {
     registration_refusal(&cx.change, subject)?.map_or(Ok(()), |refusal| Err(refusal.into()))
 }
@@ -58,7 +59,7 @@ pub fn registered_name(rows: &Rows, subject: &Subject) -> Result<Option<Name>, U
     })
 }
 
-/// Whether a subject belongs to a member that is registered or in the Raft configuration, and not removed.
+/// Whether a certificate subject belongs to a member that is registered or in the Raft configuration, and not removed.
 pub fn is_member(rows: &Rows, subject: &Subject) -> Result<bool, Unreadable> {
     Ok(member(subject).is_some() && registration_refusal(rows, subject)?.is_none())
 }

@@ -1,4 +1,5 @@
-//! One scheduled application of a source's retention. The leader runs it periodically, and a stopped room after a backup.
+//! One scheduled pass that applies a source's retention rules. The leader runs a pass periodically; in a stopped room,
+//! a pass runs after a backup.
 
 use jiff::tz::TimeZoneDatabase;
 use strongroom_retention::change::Change;
@@ -19,7 +20,7 @@ pub struct RetentionPass {
 }
 
 impl RetentionPass {
-    /// Starts a pass. While deletion is paused, it reads and changes nothing.
+    /// Starts a retention pass. While deletion is paused, the pass neither reads nor changes anything.
     pub fn new(state: SourceState) -> Self {
         let has_more = state.pause.is_none();
         Self { state, history: Vec::new(), tags: KnownTags::new(), needs_pruning: false, has_more }
@@ -44,7 +45,8 @@ impl RetentionPass {
         Ok(self)
     }
 
-    /// The changes that are due, once all pages are read. With `must_collect`, they always end with a collection.
+    /// The retention changes that are due. Call this after all pages of the history are read. With `must_collect`, the
+    /// list always ends with `Change::Collect`.
     pub fn changes(&self, zones: &TimeZoneDatabase, must_collect: bool) -> Vec<Change> {
         let mut changes = self.state.scheduled_with_tags(&self.history, &self.tags, zones);
         changes.extend((self.needs_pruning || must_collect).then_some(Change::Collect));

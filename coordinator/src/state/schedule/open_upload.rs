@@ -1,4 +1,4 @@
-//! Opens an upload session, optionally as part of a run, and fences the previous one.
+//! Opens an upload session, optionally as part of a run, and fences the source's previous session.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{AgentId, RunId, SourceId, UploadId};
@@ -12,10 +12,10 @@ use crate::state::registry::sources::Sources;
 use crate::state::schedule::runs::Runs;
 use crate::state::schedule::source_move::refuse_moving;
 
-/// Opens an upload session, and fences the previous one.
+/// Opens an upload session, and fences the source's previous session so that it can no longer commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenUpload {
-    /// The session.
+    /// The id of the new upload session.
     pub upload: UploadId,
     /// The source.
     pub source: SourceId,

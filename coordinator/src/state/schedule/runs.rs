@@ -8,13 +8,15 @@
 //! Five rules apply:
 //!
 //! - A source has one run at a time.
-//! - A period that has succeeded is never started again, nor is an earlier one.
-//! - A host group has no more concurrent runs than its cap, unless a run is forced or belongs to a recovery set.
-//! - A plan that was made from a different state starts nothing.
+//! - A schedule period that has succeeded is never started again, nor is an earlier one.
+//! - A host group (the sources on one database host) has no more concurrent runs than its cap, unless a run is forced
+//!   or belongs to a recovery set.
+//! - A planned run does not start if the schedule state has changed since the planner read it.
 //! - Only a complete and protected snapshot is a success.
 //!
-//! A run whose snapshot waits for copies ends as durable, which frees its slot, and counts as a success once the
-//! snapshot is protected. Manual runs belong to no period. A source's newest runs and all unfinished runs are kept.
+//! A run whose snapshot waits for copies ends as durable (captured), which frees its slot in the host group, and counts
+//! as a success once the snapshot is protected. Manual runs belong to no period. A source's newest runs and all
+//! unfinished runs are kept.
 
 use std::cmp::Reverse;
 
@@ -53,7 +55,7 @@ tables! {
 pub struct RunPlan {
     /// The source.
     pub source: SourceId,
-    /// The period of its schedule.
+    /// The period of the source's schedule that the run is for.
     pub period: u64,
     /// The attempt number within the period, from 1.
     pub attempt: u32,
@@ -62,8 +64,8 @@ pub struct RunPlan {
 }
 
 impl RunPlan {
-    /// Whether this plan starts a run that was queued with the plan `waiting`. Manual runs match by source and cause,
-    /// because the requester can't know in which period they will start.
+    /// Whether this plan matches `waiting`, the plan of a queued run, and so starts that run. Manual runs match by
+    /// source and cause alone, because the requester can't know in which schedule period the run will start.
     fn starts_queued(&self, waiting: &Self) -> bool {
         let is_same_by_hand = self.cause.is_by_hand() && (self.source, self.cause) == (waiting.source, waiting.cause);
         self == waiting || is_same_by_hand
@@ -73,18 +75,18 @@ impl RunPlan {
 /// Why a run is started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunCause {
-    /// The run's period has begun.
+    /// A new period of the source's schedule has begun.
     Schedule,
-    /// An earlier attempt of the period failed.
+    /// An earlier attempt in the same schedule period failed.
     Retry,
     /// An operator requested the run.
     Manual,
-    /// An operator requested the run, overriding blackouts and caps.
+    /// An operator requested the run, overriding blackout windows and concurrency limits.
     Forced,
 }
 
 impl RunCause {
-    /// Whether an operator requested the run. Such a run belongs to no period.
+    /// Whether an operator requested the run. Such a run belongs to no schedule period.
     pub const fn is_by_hand(self) -> bool {
         matches!(self, Self::Manual | Self::Forced)
     }
@@ -99,7 +101,7 @@ pub struct RunRow {
     pub plan: RunPlan,
     /// The run's ordinal among the runs of its source.
     pub ordinal: u64,
-    /// The host group that it counts against.
+    /// The host group whose limit of concurrent runs this run counts against.
     pub host_group: HostGroup,
     /// The run's state.
     pub state: RunState,
@@ -136,19 +138,20 @@ pub enum RunState {
 /// The schedule state of a source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleRow {
-    /// The state that the planner reads, which must be unchanged when a run starts.
+    /// The fields that the planner reads. A planned run starts only if they have not changed since it was planned.
     pub seen: ScheduleSeen,
     /// The queued run.
     pub queued: Option<RunId>,
-    /// The newest period that has a successful run.
+    /// The newest schedule period that has a successful run.
     pub succeeded_period: Option<u64>,
     /// Cluster time of the newest success.
     pub succeeded_ms: Option<u64>,
-    /// Number of failures since that success.
+    /// Number of failed runs since the newest successful run.
     pub failures: u32,
     /// Total number of runs of the source.
     pub runs: u64,
-    /// The newest run that ended as durable, until its snapshot is protected.
+    /// The newest run that ended as captured, with its snapshot still waiting for copies. Cleared once that snapshot is
+    /// protected.
     pub durable: Option<DurableRun>,
 }
 
@@ -157,12 +160,13 @@ pub struct ScheduleRow {
 pub struct DurableRun {
     /// The snapshot.
     pub snapshot: SnapshotId,
-    /// The period that counts as successful once the snapshot is protected; `None` for a manual run.
+    /// The schedule period that counts as successful once the snapshot is protected; `None` for a manual run.
     pub period: Option<u64>,
 }
 
 impl ScheduleRow {
-    /// Counts the durable run as a success if its snapshot has become protected. Returns whether it did.
+    /// Counts the captured run in `self.durable` as a success if its snapshot has become protected. Returns whether the
+    /// run was counted.
     fn credit_durable_run(&mut self, snapshot: Option<&SnapshotRow>) -> bool {
         let Some(protected_ms) = snapshot.and_then(|row| row.protected_ms) else { return false };
         let Some(durable) = self.durable.take() else { return false };
@@ -173,7 +177,7 @@ impl ScheduleRow {
     }
 }
 
-/// The schedule state of a source. A durable run counts as a success if its snapshot has become protected.
+/// The schedule state of a source. A captured run counts as a success if its snapshot has become protected.
 pub fn schedule_now(rows: &Rows, source: &SourceId) -> Result<ScheduleRow, Unreadable> {
     let mut schedule = rows.get::<Schedules>(source)?.unwrap_or_default();
     if let Some(durable) = schedule.durable {
@@ -196,15 +200,15 @@ fn schedule_of(cx: &mut Context<'_>, source: &SourceId) -> Result<ScheduleRow, F
 /// The part of the schedule state on which a plan is based.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleSeen {
-    /// The newest period for which a run was started.
+    /// The newest schedule period for which a run was started.
     pub period: Option<u64>,
-    /// The newest attempt number in that period.
+    /// The number of the newest attempt in the schedule period `period`.
     pub attempt: u32,
     /// The run in progress.
     pub running: Option<RunId>,
 }
 
-/// The runs of a host group.
+/// The current and maximum number of concurrent runs of a host group: the sources that share a database host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostGroupRow {
     /// Maximum number of concurrent runs.

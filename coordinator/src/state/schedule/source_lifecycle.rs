@@ -6,7 +6,7 @@
 //!
 //! Retiring is rejected while a run is in progress; it cancels a queued run and fences the live upload. A retired
 //! source accepts no run, upload or backup policy, and its id is never reused. Its snapshots stay restorable and its
-//! heads verifiable.
+//! manifest heads verifiable.
 //!
 //! Assigning a source to another agent fences the previous agent's upload. The home domain can't be changed.
 

@@ -5,8 +5,9 @@
 //!              └────── Cancel ─────┴─► back with the former agent
 //! ```
 //!
-//! After the fence, the former agent can neither upload nor commit, so the history can't fork. The new agent can't do
-//! so until the adoption. It signs with a new key; the former keys are kept, because they verify the earlier snapshots.
+//! After the fence, the former agent can neither upload nor commit, so the history can't fork. The new agent can't
+//! upload or commit until the `Adopt` step. It then signs with a new key; the former keys are kept, because they verify
+//! the earlier snapshots.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{AgentId, HostGroup, SnapshotId, SourceId};
@@ -23,7 +24,8 @@ use crate::state::registry::sources::{SourceRow, Sources};
 use crate::state::schedule::runs::commands::FinishRun;
 use crate::state::schedule::runs::{RunOutcome, Schedules};
 
-/// Maximum number of moves per source. Each adds a key that every reader and depot receives.
+/// Maximum number of times that a source can move to another agent. Each move adds a signing key that every reader and
+/// depot must receive.
 pub const MOVES_MAX: usize = 256;
 
 tables! {
@@ -31,10 +33,10 @@ tables! {
     Moves = MOVES: SourceId => MoveRow;
 }
 
-/// The moves of a source.
+/// The history of a source's moves between agents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveRow {
-    /// The signing keys of its former agents, the oldest first.
+    /// The signing keys of the source's former agents, the oldest first.
     pub former_signers: Vec<PublicKey>,
     /// The most recent former agent.
     pub former_agent: Option<AgentId>,
@@ -42,20 +44,21 @@ pub struct MoveRow {
     pub current: Option<CurrentMove>,
 }
 
-/// A move that has not finished.
+/// An unfinished move of a source to another agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CurrentMove {
     /// The agent that was fenced.
     pub from: AgentId,
     /// Whether it is a failover, as opposed to a planned move.
     pub is_failover: bool,
-    /// Cluster time of the fence.
+    /// Cluster time at which the former agent was fenced.
     pub fenced_ms: u64,
-    /// The leader's wall clock at the fence.
+    /// The leader's wall-clock time at which the former agent was fenced.
     pub fenced_wall: WallTime,
-    /// Whether the source was already disabled. It is always disabled from the fence until the adoption.
+    /// Whether the source was disabled before the move. The move itself disables the source from the `Fence` step until
+    /// the `Adopt` step.
     pub was_disabled: bool,
-    /// The verified restore.
+    /// The result of the restore into the new agent's database, once that restore is verified.
     pub recovery: Option<Recovery>,
     /// Whether the new agent has taken over.
     pub is_adopted: bool,
@@ -66,13 +69,13 @@ pub struct CurrentMove {
 pub struct Recovery {
     /// The snapshot that was restored.
     pub snapshot: SnapshotId,
-    /// The time from that snapshot to the fence.
+    /// The achieved RPO: the time from the restored snapshot until the former agent was fenced.
     pub rpo_ms: u64,
-    /// The time from the fence to the verified restore.
+    /// The achieved RTO: the time from fencing the former agent until the restore was verified.
     pub rto_ms: u64,
 }
 
-/// One step of a move.
+/// Performs one step of moving a source to another agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveSource {
     /// The source.
@@ -83,12 +86,12 @@ pub struct MoveSource {
     pub step: MoveStep,
 }
 
-/// The steps of a move.
+/// The steps of moving a source to another agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MoveStep {
     /// Takes the source from its agent, and abandons its runs.
     Fence {
-        /// The agent that the caller saw.
+        /// The agent that the caller expects the source to have now.
         from: AgentId,
         /// Whether it is a failover.
         is_failover: bool,
@@ -97,12 +100,12 @@ pub enum MoveStep {
     Restored(Recovery),
     /// Lets the new agent continue the history.
     Adopt {
-        /// The key that signs heads from now on.
+        /// The key that signs the source's manifest heads from now on.
         signer: PublicKey,
         /// The host group of the new database.
         host_group: HostGroup,
     },
-    /// Ends the move. Its fields are for the audit log.
+    /// Ends the move. This variant's fields are for the audit log.
     Finish {
         /// The source's name.
         name: SourceName,
@@ -111,7 +114,7 @@ pub enum MoveStep {
         /// The restore, if there was one.
         recovery: Option<Recovery>,
     },
-    /// Gives a source that was not adopted back to its former agent.
+    /// Gives the source back to its former agent. Possible only before the `Adopt` step.
     Cancel,
 }
 
@@ -198,7 +201,7 @@ impl MoveSource {
     }
 }
 
-/// Refuses a source that is fenced and not adopted yet.
+/// Refuses a source that is between agents: the former agent is fenced, and the new agent has not taken over yet.
 pub(crate) fn refuse_moving(cx: &Context<'_>, source: SourceId) -> Result<(), Fault> {
     let current = cx.change.get::<Moves>(&source)?.and_then(|row| row.current);
     Ok(require(current.is_none_or(|it| it.is_adopted), Refusal::Moving)?)

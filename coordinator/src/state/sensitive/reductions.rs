@@ -1,4 +1,5 @@
-//! Describes the changes that reduce protection. They need an approval only while guards are on.
+//! Describes the changes that reduce protection. They need an approval only while the cluster's guards setting
+//! (`SetGuards`) is on.
 
 use strongroom_access::protection::reductions;
 use strongroom_core::contract::BackupPolicy;
@@ -21,7 +22,8 @@ use crate::state::registry::depots::{DepotState, Depots};
 use crate::state::registry::residency::{allows, location, rules};
 use crate::state::registry::sources::Sources;
 
-/// The summary of a command that is not about a policy.
+/// Describes how a command reduces protection, if it does. Changes to backup policies and policy locks are described
+/// separately.
 pub(super) fn of_command(cx: &Context<'_>, command: &Command) -> Summary {
     Ok(match command {
         Command::PauseSource(it) if it.is_paused => {
@@ -62,7 +64,7 @@ fn hold_note(cx: &Context<'_>, source: SourceId) -> Result<&'static str, Fault> 
     Ok(if cx.change.get::<Holds>(&source)?.is_some_and(|holds| !holds.is_empty()) { ", despite a hold" } else { "" })
 }
 
-/// The effects of a new backup policy.
+/// Describes the ways in which a new backup policy reduces protection.
 pub(super) fn of_policy(
     cx: &Context<'_>,
     source: SourceId,
@@ -77,12 +79,12 @@ pub(super) fn of_policy(
     Ok(effects)
 }
 
-/// The effects of a new policy lock.
+/// Describes the ways in which a new policy lock reduces protection.
 pub(super) fn of_lock(cx: &Context<'_>, source: SourceId, lock: Lock) -> Result<Vec<String>, Fault> {
     of_rules(cx, source, &Residency { lock: Some(lock), ..read(&cx.change, source)? })
 }
 
-/// The copies that new residency rules delete, and the agent that they exclude.
+/// Describes the copies that new residency rules would delete, and whether the rules would exclude the source's agent.
 fn of_rules(cx: &Context<'_>, source: SourceId, after: &Residency) -> Result<Vec<String>, Fault> {
     let (rows, before, mut effects) = (&cx.change, read(&cx.change, source)?, Vec::new());
     for ((_, depot), holding) in rows.list_before::<Holdings>(source.as_bytes(), None, PAGE_ROWS_MAX)? {

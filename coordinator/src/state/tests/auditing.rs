@@ -197,7 +197,8 @@ proptest! {
     }
 }
 
-/// The positions that a search finds, and its number of pages.
+/// Searches the audit log for a range of wall-clock times. Returns the positions of the events found, and the number of
+/// pages read.
 fn search(rows: &Rows, first: i64, last: i64) -> (Vec<u64>, usize) {
     let (mut found, mut pages, mut next) = (Vec::new(), 0, Some(0));
     while let Some(from) = next {

@@ -48,7 +48,7 @@ fn slow_denial_is_unlisted_after_its_certificates_expire_and_the_identity_stays_
     world.done(identity("issuer", 2));
     world.done(serial(3));
     assert_eq!(world.count(Counter::Denials), 3);
-    // One day of validity, a week of grace, and a day or two of margin.
+    // A deny-list entry lasts for the certificate's one day of validity, a week of grace, and a day or two of margin.
     pass(&mut world, 9);
     assert_eq!(listed(&world).len(), 3);
     pass(&mut world, 2);
@@ -186,7 +186,8 @@ fn denied_requests_of_untracked_callers_share_a_proposal_limit() {
     let mut request = world.request(RemoveSite { name: name("berlin-1") });
     request.session = None;
     request.decision.verdict = Verdict::Denied;
-    // The requests that exhaust the shared limit may each come from a different caller.
+    // Callers that are not tracked individually share one limit on denied requests. The requests that exhaust that
+    // limit may each come from a different caller.
     for number in 0..PROPOSED_MAX {
         assert!(!is_enough(&world, 0));
         request.actor = Actor::Identity(subject("agent", u8::try_from(number % 250).unwrap()));

@@ -269,7 +269,7 @@ fn certificates_per_identity_are_limited_per_day() {
     let refused = crate::state::enrolment::issuance::refused(world.machine.rows(), &agent, world.now_ms).unwrap();
     assert_eq!(refused, Some(Refusal::TooMany(ResourceKind::Certificate)));
     world.done(issue(91, ("depot", 1), None));
-    // The previous day's certificates stop counting towards the limit one by one.
+    // Each of the previous day's certificates stops counting towards the daily limit when it is a day old.
     world.pass((24 - u64::from(most)) * HOUR_MS);
     world.done(issue(92, ("agent", 1), Some(1)));
     assert_eq!(world.refused(issue(93, ("agent", 1), None)), Refusal::TooMany(ResourceKind::Certificate));
@@ -328,6 +328,6 @@ fn token_is_invalid_once_its_creator_is_removed() {
     world.done(spend(50, operator(1)));
     world.done(RemoveOperator { name: name("operator-2") });
     assert_eq!(world.refused(spend(51, operator(1))), Refusal::TokenClosed);
-    // A token that was spent before the removal can still be retried.
+    // Spending a join token can still be retried if the token was first spent before its creator was removed.
     world.done_without_session(spend(50, operator(1)));
 }

@@ -23,7 +23,7 @@ fn adopt() -> MoveSource {
     step(MoveStep::Adopt { signer: PublicKey::new(&[9; 32]).unwrap(), host_group: HostGroup([9; 16]) })
 }
 
-/// A source that is fenced during a run and an upload, and that upload's epoch.
+/// Returns a cluster whose source was fenced during a run and an upload, together with the epoch of that upload.
 fn fenced() -> (World, u64) {
     let mut world = World::installed();
     world.join_agent(9, "paris");

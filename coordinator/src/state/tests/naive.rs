@@ -12,7 +12,7 @@ use crate::state::{Rows, query};
 
 const ALL: usize = 1_000;
 
-/// The packs that a snapshot needs, computed by applying every pack difference up to it.
+/// The packs that a snapshot needs, computed by applying the pack list changes of every snapshot up to `sequence`.
 pub(super) fn packs_of(rows: &Rows, source: SourceId, sequence: u64) -> BTreeSet<PackId> {
     let mut fold = BTreeSet::new();
     for (snapshot, row) in query::snapshots(rows, source, None, ALL).unwrap().rows.iter().rev() {

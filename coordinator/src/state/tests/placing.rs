@@ -87,7 +87,8 @@ fn depot_is_asked_to_sign_for_snapshots_that_lack_copies() {
     assert_eq!((unsigned_by(&world, 1), unsigned_by(&world, 2)), (vec![1], vec![1]));
     world.done(receipt(1, epoch, 1, &[1, 2]));
     assert!(unsigned_by(&world, 2).is_empty(), "one copy is enough");
-    // The policy now requires more copies. The protected snapshot lacks one, but is not in the pending list.
+    // The policy now requires more copies. The snapshot already marked as protected now lacks a copy, but is not listed
+    // as waiting for copies.
     set_policy(&mut world, 2, 2, &["de"]);
     world.done(commit(1, 1, epoch, 2, packs(&[3], &[])));
     world.done(receipt(1, epoch, 1, &[3]));

@@ -41,7 +41,7 @@ impl Log {
         Self { world, waiting: Vec::new() }
     }
 
-    /// Queues an operator's request. A change of the commit rule is sent without a session.
+    /// Queues an operator's request. A change of the commit rule is sent without a client session.
     fn ask(&mut self, number: u8, command: impl Into<Command>) -> &mut Request {
         let actor = Actor::Identity(subject("operator", number));
         let mut request = Request { actor, ..self.world.request(command) };
@@ -79,7 +79,7 @@ fn request_with_the_current_version_turns_the_rule_off() {
     log.ask(1, set_rule(0, OFF));
     assert_eq!(log.predicted(), Some(0));
     assert_eq!(log.applied_rules(), [OFF]);
-    // The rule is already off, so no request can turn it off.
+    // The cross-region commit rule is already off, so no request can turn it off.
     log.ask(1, set_rule(1, OFF));
     assert_eq!(log.predicted(), None);
 }
@@ -124,7 +124,8 @@ fn request_in_a_session_is_not_predicted() {
     assert_eq!(log.predicted(), None);
 }
 
-/// Generates pending requests: the kind, the operator, and the rule version that the operator saw.
+/// Generates pending requests, each as its kind, its operator, and the version of the commit rule that the operator
+/// saw.
 fn steps() -> impl Strategy<Value = Vec<(u8, u8, u64)>> {
     proptest::collection::vec((0..10_u8, 1..4_u8, 0..4_u64), 0..12)
 }

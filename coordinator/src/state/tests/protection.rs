@@ -208,7 +208,8 @@ fn confirmed_manifests_protect_a_snapshot_that_is_no_longer_pending() {
     world.done(receipt(1, epoch, 1, &[1]));
     world.done(commit(1, 1, epoch, 1, packs(&[1], &[])));
     world.done(commit(1, 1, epoch, 2, packs(&[2], &[1])));
-    // Losing a depot re-evaluates the source's packs, which drops snapshot 1 from the pending list.
+    // Marking a depot as lost rechecks the source's packs, which drops snapshot 1 from the list of snapshots that wait
+    // for copies.
     world.done(set_depot(3, DepotState::Active, DepotState::Lost));
     world.done(receipt(1, epoch, 2, &[1]));
     let shown = [1, 2].map(|depot| {

@@ -1,4 +1,4 @@
-//! Tests of the state machine's guarantees about deletion, which hold for any proposer.
+//! Tests of the state machine's guarantees about deletion, which hold no matter who proposes the commands.
 
 use strongroom_core::contract::{BackupPolicy, Cadence, Retention};
 use strongroom_core::features::FeatureLevel;
@@ -46,14 +46,14 @@ fn active() -> World {
     world
 }
 
-/// Commits a protected full snapshot of one pack. `number` identifies both.
+/// Commits a protected full snapshot of one pack. `number` identifies both the snapshot and the pack.
 fn push(world: &mut World, number: u8) {
     world.done(receipt(1, 1, 1, &[number]));
     world.done(receipt(1, 1, 2, &[number]));
     world.done(commit(1, 1, 1, number.into(), PackDifference { restarts: true, ..packs(&[number], &[]) }));
 }
 
-/// Like [`push`], as the result of a run.
+/// Commits a protected snapshot like [`push`], but inside a run that then succeeds.
 fn run(world: &mut World, number: u8) {
     let seen = query::schedule(world.machine.rows(), &source_id(1)).unwrap().unwrap_or_default().seen;
     world.done(StartRun { run: run_id(number), plan: plan(1, number.into(), 1), seen });

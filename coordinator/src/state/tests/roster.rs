@@ -48,7 +48,7 @@ fn kind(world: &World, subject: &Subject) -> CallerKind {
     Caller::member(world.machine.rows(), subject).unwrap().kind
 }
 
-/// Two members, each with a certificate.
+/// A test cluster of two members, each with a certificate.
 fn world_of_two() -> World {
     let mut world = World::installed();
     for number in [1, 2] {

@@ -32,7 +32,7 @@ fn succeeded(source: u8, sequence: u64) -> RunOutcome {
     RunOutcome::Succeeded { snapshot: snapshot_id(source, sequence) }
 }
 
-/// A world in which snapshot 1 of source 1 is committed.
+/// A test cluster in which snapshot 1 of source 1 is committed.
 fn with_durable() -> World {
     let mut world = World::installed();
     let epoch = world.upload(1, 1);
@@ -40,7 +40,7 @@ fn with_durable() -> World {
     world
 }
 
-/// A world in which snapshot 1 of source 1 is protected.
+/// A test cluster in which snapshot 1 of source 1 is protected.
 fn with_snapshot() -> World {
     let mut world = with_durable();
     protect(&mut world);

@@ -1,4 +1,4 @@
-//! Applies long random histories in several ways, which must all produce the same state.
+//! Applies long random sequences of commands in several ways, which must all produce the same state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -77,7 +77,8 @@ fn command(world: &World, Seed { kind, a, b, .. }: Seed) -> Command {
         19 => open_upload(source, b % 4).into(),
         20 => end_upload(world, source, b),
         21 => operator(few, b),
-        // Use separate sources, because a retired source can't be registered again.
+        // Retire and register only sources that other commands don't use, because a retired source can't be registered
+        // again.
         24 if b.is_multiple_of(2) => RetireSource { source: source_id(40 + few) }.into(),
         24 => register(40 + few).into(),
         _ if b.is_multiple_of(2) => some_commit(world, source, a, b).into(),
@@ -198,14 +199,14 @@ fn apply_in_order(seeds: &[Seed]) -> World {
         if seed.ms % 11 == 0 {
             request.session = None;
         }
-        // Nothing is acknowledged, so that each retry finds its outcome.
+        // The client acknowledges no outcomes, so the session keeps them all and each retry finds its stored outcome.
         request.acknowledged_below = Sequence(0);
         world.send(&request);
     }
     world
 }
 
-/// Applies a history, with flushes and restarts chosen by the bits of `points`.
+/// Applies recorded log entries to a new state machine, with flushes and restarts chosen by the bits of `points`.
 fn replay(history: &[Entry], points: u64) -> StateDigest {
     let base = Arc::new(MemoryBase::default());
     let mut machine = Machine::open(Arc::<MemoryBase>::clone(&base)).unwrap();
@@ -267,7 +268,8 @@ fn check_counters(world: &World) {
     assert_eq!(u64::try_from(protected).unwrap(), world.count(Counter::SnapshotsProtected));
 }
 
-/// Checks the newest head's totals against its packs, and its pack list against all differences applied in order.
+/// Checks the totals of a source's newest manifest head against its packs. Also checks that the head's pack list equals
+/// the result of applying every snapshot's pack changes in order.
 fn check_packs(world: &World, source: u8) {
     let rows = world.machine.rows();
     let Some(head) = query::head(rows, &source_id(source)).unwrap() else { return };
@@ -282,8 +284,8 @@ fn check_packs(world: &World, source: u8) {
     assert_eq!(needed, live.iter().map(|(pack, _)| *pack).collect::<Vec<_>>());
 }
 
-/// Checks newly protected snapshots against the naive implementation, and also the newest snapshot's placement if the
-/// step affected it.
+/// Checks newly protected snapshots against the naive implementation. If the last command affected the newest snapshot
+/// (`affects`), also checks that snapshot's placement.
 fn check_protection(world: &World, source: SourceId, before: &BTreeMap<SnapshotId, u64>, affects: bool) {
     let rows = world.machine.rows();
     let after = naive::protected(world, source);
@@ -296,7 +298,7 @@ fn check_protection(world: &World, source: SourceId, before: &BTreeMap<SnapshotI
     }
 }
 
-/// Generates steps deterministically from one number.
+/// Generates the seeds of `count` commands deterministically from `number`.
 fn steps(number: u8, count: usize) -> Vec<Seed> {
     let mut bytes = vec![0; count * 5];
     blake3::Hasher::new().update(&[number]).finalize_xof().fill(&mut bytes);

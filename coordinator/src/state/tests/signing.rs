@@ -1,4 +1,4 @@
-//! Tests of audit keys, stored checkpoints, and the authorisation check when an entry is applied.
+//! Tests of audit keys, stored audit checkpoints, and the authorisation check when a log entry is applied.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +33,7 @@ fn keep(signer: &LogSigner, head: TreeHead) -> KeepCheckpoint {
     KeepCheckpoint { checkpoint: signed(signer, head) }
 }
 
-/// A world of two voters, the first of which has registered its key.
+/// A test cluster of two voters. The first voter has registered its key for signing audit checkpoints.
 fn world() -> World {
     let mut world = World::new();
     let voters = BTreeSet::from([member(1), member(2)]);
@@ -152,7 +152,7 @@ fn voter_can_always_register_a_key_and_old_checkpoints_stay_verifiable() {
     let mut world = world();
     let log = "example.org/strongroom/audit";
     world.done(keep(&signer(), head(world.machine.rows()).unwrap()));
-    // Member 2 loses its key repeatedly.
+    // Member 2 repeatedly loses its audit signing key and registers a new one.
     for seed in 2..=200_u8 {
         world.done(key_of(member(2), &other(log, seed)));
         let now = head(world.machine.rows()).unwrap();
@@ -169,7 +169,7 @@ fn voter_can_always_register_a_key_and_old_checkpoints_stay_verifiable() {
     assert_eq!(world.refused(key_of(member(2), &other(log, 2))), Refusal::Retired(ResourceKind::AuditKey));
     let stale = keep(&other(log, 2), head(world.machine.rows()).unwrap());
     assert_eq!(world.refused(stale), Refusal::Missing(ResourceKind::AuditKey), "a retired key signs no more");
-    // The holder of an old checkpoint can find its signing key in the audit log.
+    // Whoever holds an old audit checkpoint can still find the checkpoint's public key in the audit log.
     let mut registered = super::auditing::events(world.machine.rows()).into_iter().map(|(_, event)| event);
     let text = other(log, 2).verifier_key().to_string();
     assert!(registered.any(|event| event.action.as_str() == "audit.key" && event.object.as_str() == text));

@@ -1,4 +1,5 @@
-//! Tests random policies, topologies and faults, with each of the three residency checks disabled in turn.
+//! Tests random policies, topologies and faults, with each of the three residency checks (the coordinator's, the
+//! agent's and the depot's) disabled in turn.
 //!
 //! The state machine and the hosts' policy stores are the production code. The expected result is computed from the
 //! operator's settings alone.
@@ -78,7 +79,8 @@ impl Settings {
     }
 }
 
-/// What a compromised coordinator sends in place of the lock, together with empty rules and a false location.
+/// What a compromised coordinator sends in place of the policy lock, together with empty residency rules and a false
+/// location.
 #[derive(Clone, Copy, Debug)]
 enum Forgery {
     NoLock,
@@ -94,11 +96,11 @@ enum Step {
     AddDepot(&'static str),
     SetLiveness(usize, Liveness),
     LoseDepot(usize),
-    /// Host 0 is the agent.
+    /// The host with this index crashes. Host 0 is the agent, and the others are depots.
     Crash(usize),
     CorruptPolicy(usize),
     Compromise(Forgery),
-    /// The agent fetches a route, which may be outdated when it is used.
+    /// The agent fetches the list of depots to upload to. The list may be outdated by the time of the upload.
     Route,
     Upload,
     Replicate,
@@ -136,11 +138,12 @@ impl Host {
     }
 }
 
-/// The agent and the depots of a cluster in which some checks are disabled.
+/// The agent and the depots of a cluster in which some residency checks are disabled.
 struct Installation {
     disabled: &'static [Check],
     hosts: Vec<Host>,
-    /// The depots that passed the agent's check, and whether each was permitted at that time.
+    /// The depots that passed the agent's residency check, each with whether the operator's settings really permitted
+    /// it at that time.
     route: Vec<(usize, bool)>,
     holders: BTreeSet<usize>,
     forbidden_writes: usize,
@@ -181,7 +184,7 @@ impl Installation {
 
     fn upload(&mut self, cluster: &Cluster) {
         for (depot, was_permitted) in self.route.clone() {
-            // Only the depot can know of a change since the route was fetched.
+            // If the policy changed after the agent fetched its list of depots, only the depot's own check can notice.
             let is_permitted = if self.has(Check::Depot) { cluster.permits(depot) } else { was_permitted };
             self.store(cluster, depot, is_permitted);
         }
@@ -227,9 +230,9 @@ struct Cluster {
     hosts: Vec<&'static str>,
     conditions: DepotConditions,
     locks: Vec<SignedLock>,
-    /// The depots that were enrolled when the newest lock was signed.
+    /// The number of hosts that were enrolled when the newest policy lock was signed.
     locked_hosts: usize,
-    /// The lock that a compromised coordinator sends.
+    /// The forged policy lock that a compromised coordinator sends.
     forged: Option<(Forgery, SignedLock)>,
 }
 
@@ -253,7 +256,8 @@ impl Cluster {
         self.settings.permits(self.hosts[depot])
     }
 
-    /// A coordinator without its check assigns every depot.
+    /// The depots that the coordinator assigns to the source. Unless `is_honest` is set, the coordinator skips its
+    /// residency check and assigns every depot.
     fn assign<T>(&self, is_honest: bool, choose: fn(&Placement) -> Vec<(DepotId, T)>) -> Vec<usize> {
         if !is_honest {
             return (1..self.hosts.len()).collect();
@@ -294,7 +298,8 @@ impl Cluster {
         self.locked_hosts = self.hosts.len();
     }
 
-    /// Does nothing without a lock, because only a lock protects against a compromised coordinator.
+    /// Makes the coordinator send forged policies. Does nothing if the source has no policy lock, because only a lock
+    /// protects against a compromised coordinator.
     fn compromise(&mut self, forgery: Forgery) {
         let Some(first) = self.locks.first().cloned() else { return };
         let wide = Lock { version: 1_000, ..self.new_lock(Policy::default()) }.sign(&policy_key(2)).unwrap();
@@ -348,7 +353,7 @@ fn apply(step: &Step, cluster: &mut Cluster, installations: &mut [Installation])
             Step::Replicate => it.replicate(cluster),
             _ => {}
         }
-        // A new lock is in force once the hosts have pinned it.
+        // A new policy lock takes effect once the hosts have stored it, so send it to every host now.
         if cluster.locks.len() > locks {
             for (number, host) in it.hosts.iter().enumerate() {
                 drop(host.policies.update(SOURCE, Some(&cluster.update(number, true))));
@@ -466,7 +471,7 @@ fn the_model_detects_forbidden_writes() {
     let all = &[Check::Coordinator, Check::Agent, Check::Depot];
     let results = run(&case, &[all, &[Check::Coordinator, Check::Depot], &[Check::Coordinator, Check::Agent], &[]]);
     let found: Vec<_> = results.iter().map(|it| (it.forbidden_writes, it.holders.len())).collect();
-    // The agent takes no part in replication.
+    // The agent takes no part in replication, so its residency check can't prevent a forbidden replica.
     assert_eq!(found, [(3, 2), (1, 2), (0, 1), (0, 1)]);
 }
 

@@ -26,7 +26,7 @@ fn issue(serial: u8, of: (&str, u8), ground: IssuanceBasis) -> IssueCertificate 
     IssueCertificate { serial: CertificateSerial([serial; 16]), subject, not_after: WallTime(1), ground }
 }
 
-/// Grounds for a certificate: a token that was spent with the key of the same number.
+/// The basis for issuing a certificate: the join token numbered `token`, spent with the key that has the same number.
 fn by_token(token: u8) -> IssuanceBasis {
     IssuanceBasis::Token { token: TokenId([token; 8]), key: KeyDigest([token; 32]) }
 }
@@ -40,7 +40,7 @@ fn row(world: &World, token: u8) -> TokenRow {
     world.machine.rows().get::<Tokens>(&TokenId([token; 8])).unwrap().unwrap()
 }
 
-/// The refusal that the enrolment service would return for this token without making a proposal.
+/// The refusal that the enrolment service would return for this join token without proposing a Raft log entry.
 fn predicted_refusal(world: &World, token: u8, subject: &Subject) -> Option<Refusal> {
     let (rows, row) = (world.machine.rows(), row(world, token));
     let over = worthless(rows, &row, world.now_ms).unwrap();
@@ -121,7 +121,7 @@ fn token_invalidated_after_it_was_spent_gives_no_certificate() {
     assert_eq!(predicted_refusal(&world, 50, &subject("operator", 1)), Some(Refusal::TokenClosed));
     assert_eq!(world.refused(issue(1, ("operator", 1), by_token(50))), Refusal::TokenClosed);
     world.done(issue(2, ("operator", 1), by_token(51)));
-    // The same applies if the operator was removed and then added again.
+    // An earlier token also yields no certificate if the operator was removed and then added again.
     world.done(remove(1));
     world.done(add(1, OperatorRole::Operator));
     assert_eq!(world.refused(issue(3, ("operator", 1), by_token(51))), Refusal::TokenClosed);

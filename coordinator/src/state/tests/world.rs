@@ -64,7 +64,7 @@ pub(super) fn digest_of(rows: &Dump) -> StateDigest {
     digest
 }
 
-/// The rows except those of sessions, the audit log and the state machine's metadata.
+/// The state rows, except those of client sessions, the audit log and the state machine's metadata.
 fn effects(rows: Dump) -> Dump {
     let aside = [
         tables::META,
@@ -195,7 +195,7 @@ impl World {
         dump(&self.base)
     }
 
-    /// Advances cluster time, in steps that one log entry may take.
+    /// Advances cluster time in small steps, because one log entry can advance it only by a limited amount.
     pub(super) fn pass(&mut self, ms: u64) {
         let until = self.now_ms + ms;
         while self.now_ms < until {
@@ -208,7 +208,7 @@ impl World {
         crate::state::base::counters::count(self.machine.rows(), counter).unwrap()
     }
 
-    /// Opens an upload of a source by agent 1, and returns its epoch.
+    /// Opens an upload of a source by agent 1, and returns the upload epoch.
     pub(super) fn upload(&mut self, source: u8, upload: u8) -> u64 {
         match self.done(open_upload(source, upload)) {
             Answer::Epoch(epoch) => epoch,
@@ -283,7 +283,7 @@ pub(super) fn spend(number: u8, enrolment: Enrolment) -> SpendToken {
     SpendToken { token, secret_hash, key: KeyDigest([number; 32]), enrolment }
 }
 
-/// The grounds for a certificate: the renewal of another one, or the cluster's bootstrap.
+/// The basis for issuing a certificate: the renewal of the certificate `renews`, or else the cluster's bootstrap.
 pub(super) fn ground(renews: Option<u8>) -> IssuanceBasis {
     renews.map_or(IssuanceBasis::Founding, |serial| IssuanceBasis::Certificate(CertificateSerial([serial; 16])))
 }
@@ -384,7 +384,7 @@ pub(super) fn commit(source: u8, upload: u8, epoch: u64, sequence: u64, packs: P
     }
 }
 
-/// The same head as [`commit`] builds, recovered from a depot.
+/// The command that recovers a snapshot from a depot, with the same manifest head as [`commit`] builds.
 pub(super) fn regain(source: u8, sequence: u64, packs: PackDifference) -> RegainSnapshot {
     let CommitSnapshot { source, snapshot, facts, packs, cut_age_ms, .. } = commit(source, 0, 0, sequence, packs);
     RegainSnapshot { source, snapshot, facts, packs, cut_age_ms, started: WallTime(1) }

@@ -122,7 +122,7 @@ async fn a_compromised_agent_can_only_append_to_its_own_chain() {
         let reply = within(work.agents.get_depots(asked)).await.unwrap().into_inner().result;
         assert!(matches!(reply, Some(get_depots_reply::Result::Failure(_))), "{reply:?}");
     }
-    // A receipt counts only with the depot's own signature and a valid epoch.
+    // A receipt counts only with the depot's own signature and a valid upload epoch.
     assert!(work.receipt(1, epoch, PackId([1; 16]), 1).await.is_err());
     assert!(work.receipt(1, epoch + 7, PackId([1; 16]), 9).await.is_err());
     assert_audited(&world, &["OpenUpload/not-yours (2)", "GetDepots/not-yours (2)", "RegisterReceipt/bad-signature"])

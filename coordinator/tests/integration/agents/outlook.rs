@@ -77,7 +77,8 @@ async fn snapshot_age_counts_from_the_snapshot_time_not_the_commit() {
     let Some(One::Snapshot(snapshot)) = page.rows[0].row.clone() else { panic!("{page:?}") };
     let details = source(&mut client, "source-1").await;
     let (row, now_ms) = (details.row.unwrap(), details.now_ms);
-    // The age is the greater of the ages by cluster time and by the wall clock, which `until` may have advanced.
+    // The snapshot's age is measured by cluster time and by the wall clock, and the greater value is reported.
+    // `World::until` may have advanced the wall clock.
     let by_wall_ms = u64::try_from(world.clock.wall().0 - snapshot.committed_wall_us).unwrap() / 1_000;
     // The agent reports a snapshot time of one second before the commit.
     assert_eq!(row.cut_age_ms, by_wall_ms.max(now_ms - snapshot.committed_ms) + 1_000);

@@ -86,7 +86,8 @@ async fn a_run_whose_agent_disconnects_is_cancelled_and_retried() {
     let agent = Agent::follow(&world, 1, 2, RunBehaviour::Succeeds, std::slice::from_ref(&first)).await;
     world.until(async || world.outcomes(1).await.len() >= 2).await;
     assert!(matches!(world.outcomes(1).await[1], RunOutcome::Succeeded { .. }));
-    // The second run may be cancelled too, harmlessly, between the commit of its end and the agent's acknowledgement.
+    // Check only the first cancellation. The agent may also get a harmless one for the second run, after that run's end
+    // is committed but before it is acknowledged.
     assert_eq!(agent.received.borrow().called_off.first(), Some(&first), "the old run is cancelled");
 }
 

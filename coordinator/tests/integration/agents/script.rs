@@ -48,7 +48,7 @@ pub(crate) struct Received {
     pub(crate) starts: Vec<Vec<u8>>,
     pub(crate) called_off: Vec<Vec<u8>>,
     pub(crate) noted: Vec<Vec<u8>>,
-    /// Runs whose reported outcome was rejected, each with whether the run is over.
+    /// The runs whose outcome the member rejected, each with a flag that tells whether the run has ended.
     pub(crate) refused: Vec<(Vec<u8>, bool)>,
 }
 
@@ -163,8 +163,8 @@ impl Script {
     }
 }
 
-/// Id prefix of a probe run that does not exist. The member rejects its outcome, which shows that the member has
-/// processed all earlier messages.
+/// Id prefix of a nonexistent run that serves as a probe. The agent reports an outcome for this run, and the member's
+/// rejection shows that the member has processed all earlier messages.
 const PROBE_PREFIX: [u8; 8] = *b"question";
 
 fn probe_run_id(beat: u64) -> Vec<u8> {
@@ -202,7 +202,7 @@ impl SnapshotClient {
         u8::try_from(self.sequence % 256).unwrap()
     }
 
-    /// Opens an upload. The result contains its epoch.
+    /// Opens an upload. The result contains the upload epoch.
     pub(crate) async fn open(&mut self, source: u8, run: &[u8]) -> Result<Done, Failure> {
         let upload = vec![self.upload(); 16];
         let (session, run) = (Some(self.next()), run.to_vec());
@@ -256,7 +256,7 @@ pub(crate) fn done(reply: ChangeReply) -> Result<Done, Failure> {
     }
 }
 
-/// Builds a head that adds one new pack, signed with the key of `signer`.
+/// Builds a manifest head that adds one new pack, signed with the key of `signer`.
 pub(crate) fn head(
     source: u8,
     sequence: u64,
@@ -267,7 +267,7 @@ pub(crate) fn head(
     head_of(NOON, source, (sequence, previous), signer, entropy)
 }
 
-/// Like `head`, with `time` as the snapshot's claimed time.
+/// Builds a signed manifest head like `head`, with `time` as the snapshot's claimed time.
 pub(crate) fn head_of(
     time: WallTime,
     source: u8,

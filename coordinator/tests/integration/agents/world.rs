@@ -50,7 +50,8 @@ use super::authority::{Authority, name};
 /// 2026-11-22T12:00:00Z.
 pub(crate) const NOON: WallTime = WallTime(1_795_348_800_000_000);
 const SESSION: ClientSession = ClientSession([7; 16]);
-/// Size of one clock step, well below the silence after which an agent counts as absent.
+/// Size of one step of the simulated clock. It is well below the heartbeat timeout after which an agent counts as
+/// absent.
 const STEP: Duration = Duration::from_secs(4);
 
 /// Awaits `future` with a real-time timeout.
@@ -62,7 +63,7 @@ pub(crate) fn source_id(number: u8) -> SourceId {
     SourceId([number; 16])
 }
 
-/// Returns the key that signs a source's heads or a depot's receipts.
+/// Returns the key that signs a source's manifest heads or a depot's receipts.
 pub(crate) fn key(number: u8) -> SigningKey {
     SigningKey::from_seed(CipherSuite::Blake3, &[number; 32]).unwrap()
 }
@@ -75,8 +76,8 @@ fn word(text: &str) -> Name {
     Name::new(text).unwrap()
 }
 
-/// Returns a backup policy for one copy in Germany, with a run every five minutes and an RPO of ten. `keys` overrides
-/// its fields.
+/// Returns a backup policy for one copy in Germany, with a run every five minutes and an RPO of ten minutes. The JSON
+/// object `keys` overrides the policy's fields.
 pub(crate) fn contract(keys: &Value) -> Value {
     let mut whole = json!({
         "rpo_s": 600, "rto_s": 7200, "retention": {"daily": 7}, "jurisdictions": ["DE"], "copies": 1, "regions": 1,

@@ -31,7 +31,8 @@ use strongroom_proto::operators::v1::{
 
 use super::{Cluster, RENEWAL_DUE, until};
 
-/// Time after which agent certificates, which last twice as long, are due for renewal but have not expired.
+/// Time after which agent certificates are due for renewal but have not expired. They last twice as long as member and
+/// operator certificates.
 const AGENT_RENEWAL_DUE: Duration = Duration::from_hours(16);
 
 fn agent(name: &str) -> EnrollingParty {
@@ -51,7 +52,7 @@ impl Cluster {
         self.ask(Command::AddOperator(add)).await;
     }
 
-    /// Returns the numbers of open sessions and of audit events.
+    /// Returns the numbers of open client sessions and of audit events.
     async fn counts(&self) -> (u64, u64) {
         let (_, operator) = self.operator();
         let channel = operator.dial(&self.address).await.unwrap();
@@ -138,7 +139,8 @@ async fn slow_a_reinstalled_host_keeps_its_identity_and_its_old_certificate_is_d
     assert_eq!(second.id(), first.id());
     cluster.set_ahead(AGENT_RENEWAL_DUE);
     until(async || cluster.renews("a1-anew").await.then_some(())).await;
-    // The deny-list reaches TLS handshakes within seconds; until then, the cluster refuses the request itself.
+    // TLS handshakes start to reject a denied certificate within seconds. Until then the handshake succeeds, but the
+    // cluster refuses the renewal request.
     assert!(!cluster.renews("a1").await);
     cluster.end().await;
 }
@@ -150,7 +152,7 @@ async fn only_the_same_key_and_identity_may_retry_with_a_spent_token() {
     let joins = |number: u8| Joins::Agent(JoiningAgent { agent: vec![number; 16], name: format!("web-{number}") });
     let pending = PendingIdentity::new(name(Role::Agent, 1)).unwrap();
     let first = cluster.enrol_raw(&token, &pending, joins(1)).await.unwrap();
-    // The same key with a new signature, as from a restarted process.
+    // Enrol again with the same key but a newly signed certificate request, as a restarted process would.
     let resumed = PendingIdentity::resume(name(Role::Agent, 1), &pending.key_pem()).unwrap();
     let second = cluster.enrol_raw(&token, &resumed, joins(1)).await.unwrap();
     assert_ne!(first, second);
@@ -215,7 +217,8 @@ async fn a_revoked_token_is_refused_before_anything_is_committed() {
         let joins = Joins::Agent(JoiningAgent { agent: vec![number; 16], name: format!("web-{number}") });
         assert_eq!(cluster.enrol_raw(&token, &pending, joins).await.unwrap_err().code, "token-closed");
     }
-    // The cluster itself may open a session and sign its audit log meanwhile.
+    // Allow a small increase in both counts, because the cluster itself may open a session and sign its audit log
+    // meanwhile.
     let after = cluster.counts().await;
     let is_calm = after.0 < before.0 + 10 && after.1 < before.1 + 10;
     assert!(is_calm, "a revoked token opened sessions or filled the audit log: {before:?}, then {after:?}");

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! Parsing yields a [`SignedCheckpoint`], which proves nothing. [`SignedCheckpoint::verify`] turns it into a
-//! [`VerifiedCheckpoint`] if the log's own key, which has the log's name, signed it, and every signature attributed to
-//! a trusted key is valid.
+//! [`VerifiedCheckpoint`] on two conditions: the log's own key signed it, and every signature attributed to a trusted
+//! key is valid. The log's own key is the one with the log's name.
 
 use std::fmt;
 
@@ -24,13 +24,14 @@ use super::signers::LogSigner;
 use crate::id::TreeHash;
 use crate::seal::SealError;
 
-/// The maximum number of extension lines. Strongroom writes none, but preserves those of other logs.
+/// The maximum number of extension lines, the optional lines after an audit checkpoint's root. Strongroom writes none,
+/// but preserves them in the checkpoints of other logs.
 pub const EXTENSIONS_MAX: usize = 16;
 
 /// Why a checkpoint can't be parsed, signed or verified.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckpointError {
-    /// Not a signed note.
+    /// The checkpoint is not in the C2SP signed note format.
     #[error(transparent)]
     Note(#[from] NoteError),
     /// A line that does not follow the format.
@@ -48,18 +49,18 @@ pub enum CheckpointError {
     /// No trusted key of the log signed the checkpoint.
     #[error("no trusted key of {origin} signed the checkpoint")]
     NotSigned {
-        /// The log.
+        /// The name of the audit log.
         origin: KeyName,
     },
     /// A checkpoint of another log.
     #[error("the checkpoint is for {found}, expected {expected}")]
     AnotherLog {
-        /// The expected log.
+        /// The name of the expected audit log.
         expected: KeyName,
-        /// The log of the checkpoint.
+        /// The name of the audit log that the checkpoint belongs to.
         found: KeyName,
     },
-    /// The checkpoint does not extend the earlier one.
+    /// The checkpoint's log does not extend the log of the earlier checkpoint that it was compared with.
     #[error("the checkpoint does not follow an earlier one")]
     NotConsistent {
         /// Why the consistency proof failed.
@@ -73,7 +74,7 @@ pub enum CheckpointError {
     },
 }
 
-/// A statement of a log's size and root.
+/// A statement of an audit log's size and Merkle root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Checkpoint {
     origin: KeyName,
@@ -94,12 +95,12 @@ impl Checkpoint {
         &self.origin
     }
 
-    /// Size and root.
+    /// The audit log's size and Merkle root.
     pub const fn head(&self) -> &TreeHead {
         &self.head
     }
 
-    /// The extension lines after the root.
+    /// The optional lines that follow the root in the checkpoint's text. They are not interpreted.
     pub fn extensions(&self) -> &[String] {
         &self.extensions
     }
@@ -114,7 +115,7 @@ impl Checkpoint {
         body
     }
 
-    /// Reads the text that is signed.
+    /// Parses a checkpoint's body: the text that its signatures cover.
     pub fn parse_body(body: &str) -> Result<Self, CheckpointError> {
         let malformed = |line| CheckpointError::Line { line };
         let mut lines = body.split_inclusive('\n').map(|line| line.strip_suffix('\n').unwrap_or_default());
@@ -129,7 +130,8 @@ impl Checkpoint {
         Ok(Self { origin, head: TreeHead { size, root: TreeHash(root) }, extensions })
     }
 
-    /// Checks that the log of this checkpoint extends that of an earlier one.
+    /// Checks, with the consistency proof `path`, that the audit log was only appended to between `earlier` and this
+    /// checkpoint.
     pub fn follows(&self, earlier: &Self, path: &[TreeHash]) -> Result<(), CheckpointError> {
         if self.origin != earlier.origin {
             let (expected, found) = (earlier.origin.clone(), self.origin.clone());
@@ -139,7 +141,8 @@ impl Checkpoint {
         checked.map_err(|source| CheckpointError::NotConsistent { source })
     }
 
-    /// Signs the checkpoint with the log's key. The caller must ensure that it extends every checkpoint signed before.
+    /// Signs the checkpoint with the log's key. The caller must ensure that this checkpoint extends every checkpoint
+    /// signed before.
     pub fn sign(self, signer: &LogSigner) -> Result<SignedCheckpoint, CheckpointError> {
         let expected = signer.verifier_key().name();
         if *expected != self.origin {
@@ -176,7 +179,7 @@ impl SignedCheckpoint {
         &self.checkpoint
     }
 
-    /// The note: the text that cosigners sign, and the signatures.
+    /// The checkpoint as a signed note: its text, which cosigners also sign, and its signatures.
     pub const fn note(&self) -> &SignedNote {
         &self.note
     }
@@ -218,7 +221,7 @@ impl<'de> Deserialize<'de> for SignedCheckpoint {
     }
 }
 
-/// A checkpoint with a valid signature of its log.
+/// An audit checkpoint with a valid signature by the log's own key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedCheckpoint {
     checkpoint: Checkpoint,
@@ -231,7 +234,7 @@ impl VerifiedCheckpoint {
         &self.checkpoint
     }
 
-    /// The trusted keys other than the log's that signed the checkpoint.
+    /// The names of the trusted keys that signed the checkpoint, apart from the log's own key.
     pub fn cosigners(&self) -> &[KeyName] {
         &self.cosigners
     }

@@ -32,8 +32,8 @@ use crate::time::WallTime;
 const VERSION: u8 = 1;
 const WHAT: &str = "audit event";
 
-/// The maximum length of an encoded event: four texts at their longest with two length bytes each, three varints of ten
-/// bytes, two hashes, the version and the decision.
+/// The maximum length of an encoded event: four text fields of maximum length with two length bytes each, three varints
+/// of ten bytes, two hashes, the version and the decision.
 pub const EVENT_BYTES_MAX: usize =
     ACTOR_BYTES_MAX + ACTION_BYTES_MAX + OBJECT_BYTES_MAX + RESULT_BYTES_MAX + 4 * 2 + 3 * 10 + 2 * 32 + 2;
 
@@ -54,7 +54,7 @@ pub enum EventError {
     Text(#[from] TextRefused),
 }
 
-/// The index of an entry in the replicated log.
+/// The index of an entry in the coordinator's Raft log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct EntryIndex(pub u64);
@@ -63,9 +63,9 @@ pub struct EntryIndex(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Decision {
-    /// Policy allowed it.
+    /// The access policy allowed the request.
     Allowed,
-    /// Policy forbade it, or did not allow it.
+    /// The access policy forbade the request, or had no rule that allowed it.
     Denied,
     /// There was no request: the system acted on its own.
     System,
@@ -90,10 +90,10 @@ impl Decision {
     }
 }
 
-/// One event.
+/// One event of the audit log: a request with its actor, authorisation decision and result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditEvent {
-    /// The entry of the replicated log that caused the event.
+    /// The index of the Raft log entry that caused the event.
     pub index: EntryIndex,
     /// The cluster time, in milliseconds.
     pub accrued_ms: u64,
@@ -109,14 +109,14 @@ pub struct AuditEvent {
     pub request: RequestDigest,
     /// The authorisation decision.
     pub decision: Decision,
-    /// The hash of the policy that decided.
+    /// The hash of the access policy that allowed or denied the request.
     pub policy: PolicyHash,
     /// The outcome of the request.
     pub result: ResultCode,
 }
 
 impl AuditEvent {
-    /// Encodes the event. The log's leaf is the hash of these bytes.
+    /// Encodes the event. The event's leaf in the audit log's Merkle tree is the hash of these bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(EVENT_BYTES_MAX);
         out.push(VERSION);
@@ -133,7 +133,7 @@ impl AuditEvent {
         out
     }
 
-    /// Reads an event; all bytes must be used.
+    /// Decodes an audit event. Trailing bytes are an error.
     pub fn decode(bytes: &[u8]) -> Result<Self, EventError> {
         let mut reader = Reader::new(bytes, WHAT);
         let version = reader.u8()?;
@@ -168,7 +168,7 @@ fn text<'a>(reader: &mut Reader<'a>, bytes_max: usize) -> Result<&'a str, Malfor
     str::from_utf8(reader.take(len)?).map_err(|_| reader.malformed())
 }
 
-/// The readable form. The order of the fields is part of the export format.
+/// Serialises the event in its human-readable form. The order of the fields is part of the export format.
 impl Serialize for AuditEvent {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut fields = serializer.serialize_struct("AuditEvent", 10)?;

@@ -1,9 +1,9 @@
 //! The proof of one event: a document that shows that an event is in a log, and can be verified with only the public
 //! keys.
 //!
-//! It contains the event, its index, an inclusion path, and a checkpoint with the path's root. Like an export line, it
-//! is a single line of text with one canonical form. It proves nothing about other events, nor that the log has not
-//! forked since.
+//! The proof contains the event, its index, a Merkle inclusion path, and a checkpoint with the root that the path leads
+//! to. Like a line of an audit export, the proof is a single line of text with one canonical form. It proves nothing
+//! about other events, nor that the log has not forked since that checkpoint.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,8 @@ use super::proof::{HashSource, PATH_LEN_MAX, ProofError, ProofRefuted, prove_inc
 use crate::codec::Hex;
 use crate::id::TreeHash;
 
-/// The maximum size of a proof: a note that JSON escaping has doubled, a path, and an event in two forms.
+/// The maximum size of an event's proof. It allows for a signed checkpoint that doubles in size through JSON escaping,
+/// a Merkle path, and the event in both binary and readable form.
 pub const PROOF_BYTES_MAX: usize = 2 * NOTE_BYTES_MAX + 16 * 1024;
 
 const SCHEMA: &str = "strongroom.audit-proof";
@@ -28,7 +29,7 @@ pub enum EventProofError {
     /// The document exceeds [`PROOF_BYTES_MAX`].
     #[error("the proof is {bytes} bytes; the limit is {PROOF_BYTES_MAX}")]
     TooLong {
-        /// Its length.
+        /// The length of the proof document.
         bytes: usize,
     },
     /// The document is not JSON of the expected shape.
@@ -42,7 +43,7 @@ pub enum EventProofError {
     UnknownSchema {
         /// The schema.
         schema: String,
-        /// Its version.
+        /// The schema version that the proof states.
         version: u32,
     },
     /// The event's bytes can't be decoded.
@@ -51,7 +52,7 @@ pub enum EventProofError {
         /// The cause.
         source: EventError,
     },
-    /// The document is not in canonical form. Its readable fields may differ from the event's bytes.
+    /// The document is not in canonical form. For example, its human-readable fields may not match the encoded event.
     #[error("the proof is not in canonical form: a readable field or the formatting was changed")]
     Form,
     /// The checkpoint fails verification.
@@ -60,7 +61,7 @@ pub enum EventProofError {
         /// The cause.
         source: CheckpointError,
     },
-    /// The path does not lead from the event to the checkpoint.
+    /// The Merkle inclusion path does not lead from the event to the checkpoint's root.
     #[error("the proof does not show that the event is in the log")]
     Path {
         /// The cause.
@@ -68,7 +69,7 @@ pub enum EventProofError {
     },
 }
 
-/// An unverified proof. Only its form has been checked.
+/// A proof that an event is in the audit log. Its format has been checked, but not its signatures or Merkle path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventProof {
     leaf: LeafIndex,
@@ -94,7 +95,7 @@ struct Document {
     schema_version: u32,
     leaf: LeafIndex,
     bytes: Hex,
-    /// The readable form of `bytes`. It is derived from them, and never parsed.
+    /// The event in human-readable form. This field is always derived from `bytes`, and never parsed from the document.
     #[serde(skip_deserializing)]
     event: Option<AuditEvent>,
     path: Vec<TreeHash>,
@@ -102,7 +103,8 @@ struct Document {
 }
 
 impl EventProof {
-    /// Builds a proof from a store's hashes. `event` must be the event at `leaf`, or [`Self::verify`] fails.
+    /// Builds a proof from the audit log's stored Merkle hashes. `event` must be the event at `leaf`, or
+    /// [`Self::verify`] fails.
     pub fn prove<S: HashSource>(
         source: &S,
         leaf: LeafIndex,
@@ -113,7 +115,7 @@ impl EventProof {
         Ok(Self { leaf, event, path, checkpoint })
     }
 
-    /// Builds a proof from an existing path.
+    /// Builds a proof from a Merkle inclusion path that was already computed.
     pub(super) const fn of(
         leaf: LeafIndex,
         event: AuditEvent,
@@ -123,7 +125,7 @@ impl EventProof {
         Self { leaf, event, path, checkpoint }
     }
 
-    /// The document: one line, with its line feed.
+    /// Serialises the proof as one line of JSON, including the line feed.
     pub fn to_text(&self) -> Result<String, EventProofError> {
         let document = Document {
             schema: SCHEMA.to_owned(),
@@ -139,7 +141,7 @@ impl EventProof {
         Ok(text)
     }
 
-    /// Reads a document.
+    /// Parses a proof from its JSON text, without verifying it.
     pub fn parse(text: &str) -> Result<Self, EventProofError> {
         if text.len() > PROOF_BYTES_MAX {
             return Err(EventProofError::TooLong { bytes: text.len() });

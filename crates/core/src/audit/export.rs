@@ -1,4 +1,4 @@
-//! The export of a whole log: lines of text that can be verified with only the public keys.
+//! The export of a whole audit log: lines of text that can be verified with only the public keys.
 //!
 //! ```text
 //!   {"line":"header", …}          schema, origin, public keys
@@ -14,9 +14,9 @@
 //! Each line has one canonical form: a parsed line is serialised again and must give the same bytes, including the line
 //! feed. This also ensures that the readable fields match the event's bytes.
 //!
-//! An event is authentic if the checkpoint after it is, and a checkpoint is authentic if a trusted key signed it. The
-//! end line is unsigned. It detects truncation, and damage to bytes that no signature covers. The exporter can still
-//! omit the newest events along with their checkpoints, and only a reader with a later checkpoint can detect that.
+//! An event is authentic if a trusted key signed the checkpoint that follows the event. The end line is unsigned. It
+//! detects truncation, and damage to bytes that no signature covers. The exporter can still omit the newest events
+//! along with their checkpoints, and only a reader with a later checkpoint can detect that.
 
 mod line;
 mod lines;

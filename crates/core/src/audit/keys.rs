@@ -1,8 +1,8 @@
 //! Names, keys and signatures of C2SP signed notes, and the set of keys that a reader trusts.
 //!
-//! A key is identified by its name and a four-byte hash of its name, kind and public key. That id is only for lookup
-//! and proves nothing. A log's key is named after the log's origin, and only that key can sign a checkpoint. All other
-//! trusted keys are cosigners, whose signatures supplement the log's but never replace it.
+//! A key is identified by its name and a four-byte hash of its name, kind and public key. That hash, the key's id, is
+//! only for lookup and proves nothing. A log's key has the same name as the log (its origin), and only that key can
+//! sign a checkpoint. All other trusted keys are cosigners, whose signatures supplement the log's but never replace it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::digest::CipherSuite;
 use crate::merkle::sha256;
 use crate::seal::VerifyingKey;
 
-/// The maximum length of a name, so that cosigners can encode its length in one byte.
+/// The maximum length of a key name, so that cosigners can encode its length in one byte.
 const NAME_BYTES_MAX: usize = 255;
 const PUBLIC_KEY_LEN: usize = 32;
 
@@ -37,7 +37,7 @@ pub enum KeyFault {
     Ambiguous,
 }
 
-/// The name of a key, or the origin of a log. It is usually a URL without its scheme.
+/// The name of a key, or of an audit log (which C2SP calls its origin). It is usually a URL without its scheme.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(transparent)]
 pub struct KeyName(String);
@@ -75,9 +75,10 @@ pub struct NoteKeyId(pub [u8; 4]);
 /// The kind of signature that a key makes. It is the first byte of the encoded key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SignatureKind {
-    /// The text of the note: `signed-note`, 01.
+    /// A signature over the note's text (C2SP `signed-note`, type byte 01).
     Note,
-    /// The text and the time at which a cosigner saw it, in seconds since 1970: `tlog-cosignature`, 04.
+    /// A signature over the note's text and the time at which the cosigner saw it, in seconds since 1970 (C2SP
+    /// `tlog-cosignature`, type byte 04).
     Cosignature,
 }
 
@@ -119,7 +120,7 @@ impl VerifierKey {
         NoteKeyId([a, b, c, d])
     }
 
-    /// Whether this key made the signature over a note's text. The signature's name and id are ignored.
+    /// Whether this key made the signature over a note's text. The key name and key id in `signature` are ignored.
     pub fn verifies(&self, text: &str, signature: &NoteSignature) -> bool {
         match self.kind {
             SignatureKind::Note => self.key.verifies(text.as_bytes(), &signature.bytes),

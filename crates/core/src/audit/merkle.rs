@@ -6,8 +6,8 @@
 //! A frontier holds the roots of the full subtrees into which the tree decomposes, largest first: one hash for each bit
 //! set in the size. That is enough to append and to compute the root, but proves nothing by itself. For proofs, the
 //! store keeps rows of hashes, which C2SP `tlog-tiles` divides into tiles of 256. Row 0 has the leaf hashes, and row L
-//! the hashes of full subtrees of 256^L leaves. Each hash above row 0 is returned once, by the append that completes
-//! it.
+//! the hashes of full subtrees of 256^L leaves. Each hash above row 0 is returned once, by the append that fills its
+//! subtree.
 //!
 //! ```text
 //!   version   1   1
@@ -27,7 +27,8 @@ use crate::merkle::sha256;
 /// readers that use signed integers can represent every size.
 pub const TREE_SIZE_MAX: u64 = i64::MAX.cast_unsigned();
 
-/// How many levels of the tree lie between two rows of hashes: tiles are 2^8 = 256 hashes wide.
+/// The number of Merkle tree levels from one stored row of hashes to the next. Only every eighth level is stored, so a
+/// C2SP tile is 2^8 = 256 hashes wide.
 pub(super) const TILE_HEIGHT: u32 = 8;
 
 const FRONTIER_VERSION: u8 = 1;
@@ -64,10 +65,11 @@ pub struct TreeHead {
     pub root: TreeHash,
 }
 
-/// The position of one hash in the rows that a store keeps.
+/// The position of a stored hash of the audit log's Merkle tree. Every eighth level of the tree is stored as a row of
+/// hashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TileCoordinate {
-    /// The row, at most 7. Each of its hashes covers 256^level leaves.
+    /// The row of stored hashes, from 0 (the leaves) to 7. Each hash in the row covers 256^level leaves.
     pub level: u8,
     /// The index in the row. The hash covers the leaves starting at `index` · 256^level.
     pub index: u64,
@@ -79,7 +81,8 @@ impl TileCoordinate {
         Self { level: 0, index: leaf.0 }
     }
 
-    /// The number of the tile that contains the hash, as C2SP `tlog-tiles` counts them.
+    /// The number of the tile (a group of 256 hashes in a row) that contains the hash, as C2SP `tlog-tiles` counts
+    /// them.
     pub const fn tile(self) -> u64 {
         self.index >> TILE_HEIGHT
     }
@@ -90,12 +93,13 @@ impl TileCoordinate {
     }
 }
 
-/// The result of an append.
+/// The result of appending a leaf to the audit log's Merkle tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Appended {
     /// The index of the new leaf.
     pub leaf: LeafIndex,
-    /// The hashes above the leaves that this append made final, lowest row first. Usually none, and at most 7.
+    /// The hashes to store for the subtrees of 256, 256², … leaves that this append filled, smallest subtree first.
+    /// Usually none, and at most 7.
     pub complete: Vec<(TileCoordinate, TreeHash)>,
 }
 
@@ -119,7 +123,8 @@ pub fn empty_root() -> TreeHash {
     TreeHash(sha256(&[]))
 }
 
-/// The right edge of a log's tree, which is enough to append to it.
+/// The right edge of the audit log's Merkle tree: the roots of its largest full subtrees. They are enough to append
+/// leaves and to compute the root.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Frontier {
     size: u64,
@@ -164,7 +169,7 @@ impl Frontier {
         subtrees.reduce(|right, left| node_hash(&left, &right)).unwrap_or_else(empty_root)
     }
 
-    /// Size and root.
+    /// The audit log's current size and Merkle root.
     pub fn head(&self) -> TreeHead {
         TreeHead { size: self.size(), root: self.root() }
     }

@@ -14,8 +14,8 @@ use std::fmt;
 use super::base64;
 use super::keys::{KeyName, NoteKeyId};
 
-/// The maximum size of a note. Verifiers must accept sixteen signatures of the longest kind that C2SP anticipates
-/// (about 5 kB each, plus base64 overhead), so it can't be much lower.
+/// The maximum size of a signed note. Verifiers must accept sixteen signatures of the longest kind that C2SP
+/// anticipates (about 5 kB each, plus base64 overhead), so the limit can't be much lower.
 pub const NOTE_BYTES_MAX: usize = 128 * 1024;
 
 /// The maximum number of signatures: twice the number that C2SP requires verifiers to accept.
@@ -29,10 +29,10 @@ pub enum NoteError {
     /// The note exceeds [`NOTE_BYTES_MAX`].
     #[error("the signed note is {bytes} bytes; the limit is {NOTE_BYTES_MAX}")]
     TooLong {
-        /// Its length.
+        /// The length of the note.
         bytes: usize,
     },
-    /// The text, the empty line after it or the signatures are missing, or there are control characters.
+    /// The note lacks its text, its separating empty line or its signatures, or it contains control characters.
     #[error("not a signed note")]
     Form,
     /// A signature that can't be read.
@@ -78,7 +78,7 @@ pub struct SignedNote {
 }
 
 impl SignedNote {
-    /// A text and its first signature.
+    /// Creates a signed note from a text and its first signature.
     pub fn new(text: String, signature: NoteSignature) -> Result<Self, NoteError> {
         if !is_text(&text) {
             return Err(NoteError::Form);
@@ -112,7 +112,8 @@ impl SignedNote {
         if note.len() > NOTE_BYTES_MAX {
             return Err(NoteError::TooLong { bytes: note.len() });
         }
-        // The first line feed ends the text's last line and is part of the text. The second is the separator.
+        // Of the two line feeds before the signatures, the first ends the note's text and is part of it. The second is
+        // the separator.
         let at = note.rfind("\n\n").ok_or(NoteError::Form)?;
         let (text, rest) = note.split_at_checked(at + 1).ok_or(NoteError::Form)?;
         let lines = rest.strip_prefix('\n').and_then(|rest| rest.strip_suffix('\n')).ok_or(NoteError::Form)?;

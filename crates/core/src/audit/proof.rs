@@ -1,15 +1,17 @@
 //! Inclusion proofs (an event is in a log) and consistency proofs (a log was only appended to).
 //!
-//! The paths follow RFC 9162 §2.1.3 and §2.1.4. They are built from the rows of hashes that a store keeps, and verified
-//! with only the path and the tree heads. A proof reads at most two tiles of each row, and no hash twice. Verification
-//! treats a path as untrusted input: it accepts only a correct path, and takes no more steps than the path has hashes.
+//! The paths follow RFC 9162 §2.1.3 and §2.1.4. They are built from the stored rows of hashes (every eighth level of
+//! the Merkle tree), and verified with only the path and the tree heads. A proof reads at most two tiles (of 256
+//! hashes) of each row, and no hash twice. Verification treats a path as untrusted input: it accepts only a correct
+//! path, and takes no more steps than the path has hashes.
 
 use super::merkle::{
     LeafIndex, LogFull, TILE_HEIGHT, TREE_SIZE_MAX, TileCoordinate, TreeHead, TreeSize, empty_root, node_hash,
 };
 use crate::id::TreeHash;
 
-/// The maximum length of a path. A tree of 2^63 leaves has 63 levels, and a consistency path has one more hash.
+/// The maximum number of hashes in a Merkle proof's path. A tree of 2^63 leaves has 63 levels, and a consistency path
+/// has one more hash.
 pub const PATH_LEN_MAX: usize = 64;
 
 /// A store of tree hashes.
@@ -17,17 +19,18 @@ pub trait HashSource {
     /// Why a hash can't be read.
     type Error: std::error::Error + 'static;
 
-    /// The hash at a position in the rows: a leaf hash, or one that an append returned as complete.
+    /// The stored hash at this position: a leaf hash, or a subtree hash that was returned in `Appended::complete`.
     fn node(&self, at: TileCoordinate) -> Result<TreeHash, Self::Error>;
 }
 
 /// A proof could not be built.
 #[derive(Debug, thiserror::Error)]
 pub enum ProofError<E: std::error::Error + 'static> {
-    /// The requested leaf or older size is beyond the log, or the log's size is too large.
+    /// The requested leaf or earlier log size is beyond the end of the audit log, or the log's size exceeds
+    /// `TREE_SIZE_MAX`.
     #[error("no proof for {asked} in an audit log of {size} events")]
     OutOfRange {
-        /// The leaf, or the older size.
+        /// The leaf index for an inclusion proof, or the older log's size for a consistency proof.
         asked: u64,
         /// The size of the log.
         size: TreeSize,
@@ -40,13 +43,13 @@ pub enum ProofError<E: std::error::Error + 'static> {
     },
 }
 
-/// Why a path fails verification.
+/// Why a Merkle inclusion or consistency proof fails verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProofRefuted {
     /// The leaf is beyond the end of the log, or the older log is larger than the newer one.
     #[error("{asked} is beyond the end of an audit log of {size} events")]
     OutOfRange {
-        /// The leaf, or the older size.
+        /// The leaf index for an inclusion proof, or the older log's size for a consistency proof.
         asked: u64,
         /// The size of the log.
         size: TreeSize,
@@ -57,8 +60,8 @@ pub enum ProofRefuted {
         /// The number of hashes in the path.
         found: usize,
     },
-    /// The path does not lead to the root. If the older log is one full subtree, the path starts from its root, so
-    /// either root may be the wrong one.
+    /// The proof's path does not lead to the log's root. A consistency proof starts from the older root if the older
+    /// log's size is a power of two. In that case either the older or the newer root may be wrong.
     #[error("the path does not lead to the root of the audit log")]
     RootDiffers,
     /// The path does not yield the older root, so the newer log does not extend the older one.
@@ -66,7 +69,8 @@ pub enum ProofRefuted {
     OldRootDiffers,
 }
 
-/// The path from a leaf to the root of the log when it had `size` events, from the leaf up.
+/// Builds the inclusion proof of a leaf in the log as it was with `size` events. Returns the sibling hashes from the
+/// leaf up to the root.
 pub fn prove_inclusion<S: HashSource>(
     source: &S,
     leaf: LeafIndex,
@@ -91,17 +95,18 @@ pub fn prove_inclusion<S: HashSource>(
     Ok(path)
 }
 
-/// Computes the inclusion path of one leaf while the log is read sequentially, without stored rows of hashes.
+/// Computes the inclusion path of one leaf while the log is read sequentially, without needing the tree's stored
+/// hashes.
 pub(super) struct PathFinder {
     leaf: LeafIndex,
     size: u64,
-    /// The full subtrees, largest first, each with a flag for whether it contains the leaf.
+    /// The roots of the full subtrees read so far, largest first. The flag tells whether the subtree contains `leaf`.
     subtrees: Vec<(TreeHash, bool)>,
     path: Vec<TreeHash>,
 }
 
 impl PathFinder {
-    /// Looks for the path of this leaf.
+    /// Starts computing the inclusion path of `leaf`.
     pub(super) const fn new(leaf: LeafIndex) -> Self {
         Self { leaf, size: 0, subtrees: Vec::new(), path: Vec::new() }
     }
@@ -140,7 +145,7 @@ impl PathFinder {
     }
 }
 
-/// The path that shows that the log of `new` events extends that of `old` events.
+/// Builds the consistency proof that the log with `new` events extends the log with `old` events.
 pub fn prove_consistency<S: HashSource>(
     source: &S,
     old: TreeSize,
@@ -164,7 +169,8 @@ pub fn prove_consistency<S: HashSource>(
             begin = middle;
         }
     }
-    // If the last subtree starts at 0, it is the older log itself, and the verifier already has its root.
+    // If the remaining subtree starts at leaf 0, it is the whole older log. The verifier already has that root, so the
+    // path omits it.
     if begin > 0 {
         path.push(range(source, begin, end)?);
     }
@@ -186,7 +192,8 @@ const fn left_len(len: u64) -> u64 {
     1 << (len - 1).ilog2()
 }
 
-/// The hash of the subtree with the leaves `begin..end`. The range must be non-empty and aligned for its size.
+/// The hash of the subtree with the leaves `begin..end`. The range must be non-empty and start at a multiple of its
+/// length rounded up to a power of two.
 fn range<S: HashSource>(source: &S, begin: u64, end: u64) -> Result<TreeHash, ProofError<S::Error>> {
     let len = end - begin;
     if len.is_power_of_two() {
@@ -231,7 +238,7 @@ pub fn verify_inclusion(
     }
 }
 
-/// Checks that a log extends an older one: RFC 9162 §2.1.4.2. Every log extends the one without events.
+/// Checks that a log extends an older one: RFC 9162 §2.1.4.2. Every log extends the empty log.
 pub fn verify_consistency(old: &TreeHead, new: &TreeHead, path: &[TreeHash]) -> Result<(), ProofRefuted> {
     let length = ProofRefuted::PathLength { found: path.len() };
     if old.size > new.size {
@@ -248,8 +255,8 @@ pub fn verify_consistency(old: &TreeHead, new: &TreeHead, path: &[TreeHash]) -> 
     }
     let mut steps = Steps { at: old.size.0 - 1, last: new.size.0 - 1 };
     steps.skip(steps.at.trailing_ones());
-    // If the older log is one full subtree, start from its root. Otherwise the path's first hash is the starting
-    // subtree.
+    // If the older log's size is a power of two, that log is a full subtree, so start from its root. Otherwise start
+    // from the first hash of the path.
     let (mut old_hash, rest) = match (old.size.0.is_power_of_two(), path.split_first()) {
         (true, _) => (old.root, path),
         (false, Some((first, rest))) => (*first, rest),
@@ -273,13 +280,14 @@ pub fn verify_consistency(old: &TreeHead, new: &TreeHead, path: &[TreeHash]) -> 
     }
 }
 
-/// The side on which the path's next sibling lies.
+/// Whether the next hash of a proof's path is the left or the right sibling.
 enum Side {
     Left,
     Right,
 }
 
-/// The walk from a subtree to the root: the subtree's index at the current level, and the last index at that level.
+/// The position of a walk up the Merkle tree. `at` is the current node's index within its level, and `last` is the
+/// index of that level's last node.
 struct Steps {
     at: u64,
     last: u64,
@@ -291,8 +299,8 @@ impl Steps {
         self.last >>= levels;
     }
 
-    /// Moves up one step; `None` at the root. A subtree at the right edge without a sibling rises until it has a left
-    /// sibling.
+    /// Moves up past the next sibling, and returns that sibling's side; `None` at the root. A node at the tree's right
+    /// edge may have no sibling, and then skips levels until it has a left sibling.
     const fn up(&mut self) -> Option<Side> {
         if self.last == 0 {
             return None;

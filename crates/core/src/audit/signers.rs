@@ -1,8 +1,8 @@
 //! Signs checkpoints, as the log or as a witness.
 //!
 //! Both signers sign whatever they are given. The caller must check that a checkpoint extends all those signed before,
-//! and must store it durably before publishing it, because two contradictory checkpoints can't be withdrawn. Seeds come
-//! from the caller, and a key must not sign anything but notes.
+//! and must store it durably before publishing it, because two contradictory checkpoints can't be withdrawn. The caller
+//! supplies the keys' random seeds, and must use these keys only for C2SP signed notes.
 
 use super::keys::{KeyName, SignatureKind, VerifierKey, cosigned};
 use super::note::NoteSignature;
@@ -35,8 +35,9 @@ impl LogSigner {
     }
 }
 
-/// A witness. Its signature states that a checkpoint extends every checkpoint of that log that the witness saw before.
-/// The caller must check that, and must store the checkpoint durably before releasing the signature.
+/// A witness, which cosigns audit checkpoints. Its signature states that a checkpoint extends every checkpoint of the
+/// same log that the witness saw before. The caller must verify that statement, and must store the checkpoint durably
+/// before releasing the signature.
 pub struct Cosigner {
     pair: SigningKey,
     key: VerifierKey,
@@ -55,7 +56,7 @@ impl Cosigner {
         &self.key
     }
 
-    /// Signs the text of a note, seen at this time.
+    /// Signs the text of a note, together with the time at which the witness saw it.
     pub fn cosign(&self, text: &str, seen_unix_seconds: u32) -> Result<NoteSignature, SealError> {
         let seconds = u64::from(seen_unix_seconds);
         let mut bytes = Vec::with_capacity(8 + SIGNATURE_LEN);

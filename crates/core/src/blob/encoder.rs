@@ -11,7 +11,7 @@ use crate::frame::ObjectKind;
 use crate::id::{BlobId, ChunkId, ObjectId};
 use crate::limits::{BLOB_WHOLE_BYTES_MAX, CHUNK_BYTES_MAX, OBJECT_BYTES_MAX};
 
-/// An object to be stored.
+/// A pack object that encoding a blob produces: the whole blob, a chunk, or the chunk list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlobObject<'a> {
     /// Its id.
@@ -102,7 +102,7 @@ fn whole(blob: BlobId, body: Cow<'_, [u8]>) -> BlobObject<'_> {
 
 fn chunk_object<'a>(ids: &IdFunctions, body: Cow<'a, [u8]>, chunks: &mut Vec<ChunkRef>) -> BlobObject<'a> {
     let id: ChunkId = ids.chunk(&body);
-    // The splitter ends every chunk at CHUNK_BYTES_MAX.
+    // No chunk is longer than `CHUNK_BYTES_MAX`, so the conversion can't fail.
     chunks.push(ChunkRef { id, len: u32::try_from(body.len()).unwrap_or(CHUNK_BYTES_MAX) });
     BlobObject { id: ObjectId::Chunk(id), kind: ObjectKind::Chunk, body }
 }

@@ -3,9 +3,9 @@
 //! This is `FastCDC` (Xia et al., USENIX ATC 2016 and IEEE TPDS 2020): a gear hash rolls over the bytes, chunks have a
 //! minimum and a maximum length, and boundaries are less likely before the target length than after it. Unlike the
 //! published algorithm, it is keyed: all 256 words of the gear table, and the mixing applied before the hash is tested,
-//! are derived from a 256-bit secret of the source. Chunk lengths are also encrypted. Both are needed, because secret
-//! tables have been recovered from visible lengths. `docs/design/decisions/encryption.md#keyed-chunking` explains why
-//! this is a custom implementation.
+//! are derived from a 256-bit secret of the source. Chunk lengths are also encrypted. The key alone is not enough,
+//! because attacks have recovered secret gear tables from visible chunk lengths.
+//! `docs/design/decisions/encryption.md#keyed-chunking` explains why this is a custom implementation.
 //!
 //! ```text
 //!   ├── minimum: skipped ──┼── 2^-18 a byte ──┼ target length ┼── 2^-14 a byte ──┤ maximum
@@ -16,12 +16,14 @@ use zeroize::Zeroize;
 use crate::digest::{IdFunctions, KeyedHash};
 use crate::limits::{CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, CHUNK_BYTES_TARGET};
 
-/// Leading zero bits that end a chunk before the target length: two more than the target's logarithm.
+/// The number of leading zero bits that the rolling hash needs to end a chunk before the target length. It is two more
+/// than log2 of the target, which makes short chunks rarer.
 const BITS_BEFORE: u32 = CHUNK_BYTES_TARGET.ilog2() + 2;
-/// Leading zero bits that end a chunk after the target length: two fewer than the target's logarithm.
+/// The number of leading zero bits that the rolling hash needs to end a chunk after the target length. It is two fewer
+/// than log2 of the target, which makes long chunks rarer.
 const BITS_AFTER: u32 = CHUNK_BYTES_TARGET.ilog2() - 2;
 
-/// Finds where chunks end, under one source's key.
+/// Finds content-defined chunk boundaries, which also depend on a secret key of the source.
 #[derive(Clone)]
 pub struct Splitter {
     gear: Box<[u64; 256]>,
@@ -32,8 +34,9 @@ pub struct Splitter {
 impl Splitter {
     /// Derives the splitter of a source.
     ///
-    /// Word i of the table is the first eight bytes, big-endian, of the keyed hash of "gear" and the byte i. The two
-    /// mixing words are the first sixteen bytes of the keyed hash of "mix", with the second word made odd.
+    /// Word i of the rolling hash's `gear` table is the first eight bytes, big-endian, of the keyed hash of "gear" and
+    /// the byte i. The two mixing words, `whiten` and `multiply`, are the first sixteen bytes of the keyed hash of
+    /// "mix", with the second word made odd.
     pub fn new(ids: &IdFunctions) -> Self {
         let hash = KeyedHash::new(ids.profile(), ids.splitter_key());
         let mut gear = Box::new([0; 256]);
@@ -45,8 +48,8 @@ impl Splitter {
         Self { gear, whiten: first_word(first), multiply: first_word(second) | 1 }
     }
 
-    /// The length of the first chunk of `bytes`, which must have at least [`CHUNK_BYTES_MAX`] bytes or be the end of
-    /// the content.
+    /// The length of the first chunk of `bytes`. The slice must have at least [`CHUNK_BYTES_MAX`] bytes or be the end
+    /// of the content.
     pub fn first_chunk(&self, bytes: &[u8]) -> usize {
         let (min, target, max) = (CHUNK_BYTES_MIN as usize, CHUNK_BYTES_TARGET as usize, CHUNK_BYTES_MAX as usize);
         let end = bytes.len().min(max);

@@ -5,8 +5,8 @@ use crate::time::{Interval, MonotonicTime, WallTime};
 
 const MILLION: u64 = 1_000_000;
 
-/// An interval of true time, tied to a machine's monotonic clock. It widens with the distance from its reference
-/// instant.
+/// An interval that contains the true time at the instant `at` of a machine's monotonic clock. For other instants the
+/// interval is shifted, and widened to allow for clock drift.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bound {
     at: MonotonicTime,

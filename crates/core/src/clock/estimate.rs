@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::{Bound, ClockDiscontinuity, Reading};
 use crate::time::{Interval, WallTime};
 
-/// An estimate made at one instant. It widens over time, and is valid until the machine suspends or its clock jumps.
+/// An estimate of the true time, made at one instant. Its interval widens over time, and is valid until the machine
+/// suspends or its clock jumps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Estimate {
     pub(super) made: Reading,
@@ -23,7 +24,7 @@ pub enum Unknown {
         /// The number of members queried.
         asked: usize,
     },
-    /// The intervals of a majority have no time in common.
+    /// No majority of the members reported time intervals that overlap.
     #[error("the clocks of {asked} members do not agree")]
     NoMajority {
         /// The number of members queried.
@@ -58,11 +59,11 @@ impl Estimate {
 /// A lower bound on a wall clock's distance from the true time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Skew {
-    /// Less than half a second, possibly zero.
+    /// The wall clock may be correct, or off by less than half a second.
     Near,
-    /// Half a second or more: timestamps in logs and in the source are misleading.
+    /// The wall clock is off by half a second or more, so timestamps in logs and in the source are misleading.
     Off(Duration),
-    /// Five seconds or more: certificates, tokens and schedules may be affected.
+    /// The wall clock is off by five seconds or more, which may affect certificates, tokens and schedules.
     FarOff(Duration),
 }
 

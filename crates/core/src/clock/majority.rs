@@ -2,17 +2,19 @@
 //!
 //! This is Marzullo's intersection algorithm from RFC 5905, section 11.2.1, with one difference. The RFC first assumes
 //! that all clocks are correct, and stops at the first region that enough intervals share. With faulty clocks, more
-//! intervals may overlap at a wrong time than at the true one. So this version includes every time that a bare majority
-//! allows. The result is wider, but contains the true time whichever majority is correct.
+//! intervals may overlap at a wrong time than at the true one. So this version includes every time that lies in more
+//! than half of the intervals. The result is wider, but contains the true time whichever majority is correct.
 
 use crate::time::{Interval, WallTime};
 
 /// The range in which enough intervals overlap, if there is one.
 pub type Span = Option<Interval>;
 
-/// The shortest interval that contains every time that lies in at least `enough` of `intervals`.
+/// Finds all times that lie in at least `enough` of the `intervals`, and returns the shortest interval that covers
+/// those times.
 pub fn agreed(intervals: &[Interval], enough: usize) -> Span {
-    // At equal times, starts sort before ends, because both intervals contain that time.
+    // At equal times, starts sort before ends. Intervals include their end points, so two intervals that only touch
+    // still overlap.
     let begins = intervals.iter().map(|interval| (interval.lo, false));
     let ends = intervals.iter().map(|interval| (interval.hi, true));
     let mut edges: Vec<(WallTime, bool)> = begins.chain(ends).collect();

@@ -15,16 +15,16 @@ use std::time::Duration;
 use super::bound::{Bound, drift_us};
 use crate::time::{Interval, MonotonicTime, WallTime};
 
-/// The four timestamps of one request, two from each end.
+/// The four timestamps of one request for a member's time: two from the requester and two from the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Probe {
     /// When the request was sent, by the requester's monotonic clock.
     pub asked: MonotonicTime,
     /// When the member received the request, by its own time.
     pub received: WallTime,
-    /// When the member responded.
+    /// When the member responded, by its own time.
     pub replied: WallTime,
-    /// When the response arrived.
+    /// When the response arrived, by the requester's monotonic clock.
     pub heard: MonotonicTime,
     /// The maximum error of the member's time.
     pub error: Duration,

@@ -61,7 +61,7 @@ struct World {
 }
 
 impl World {
-    /// Creates a world with `members` members, of which `liars` have faulty clocks.
+    /// Creates a simulation with `members` members, of which `liars` have faulty clocks.
     fn new(seed: u64, members: usize, liars: usize) -> Self {
         let mut rng = SeededRng::of(seed);
         let drift_max = i64::try_from(DRIFT_PPM).unwrap() * 1_000;
@@ -88,7 +88,8 @@ impl World {
         self.wall += counted;
     }
 
-    /// Suspends the machine. A less accurate clock measures the length of the suspend.
+    /// Suspends the simulated machine. Its clocks misjudge the length of the suspend by up to a second, because a less
+    /// accurate clock measures it.
     fn suspend(&mut self, length: i64) {
         let counted = length + self.rng.roll(-SECOND, SECOND);
         self.now += length;
@@ -148,7 +149,8 @@ impl World {
     }
 }
 
-/// Runs several rounds and returns the estimates at many instants. Asserts that every interval contains the true time.
+/// Runs several rounds of time probes and returns the estimates at many instants. Asserts that every interval contains
+/// the true time.
 fn simulate(seed: u64, world: &mut World, breaks: bool) -> Vec<Result<Interval, Unknown>> {
     let mut keeper = Timekeeper::new(world.members.len(), world.reading());
     let mut claims = Vec::new();
@@ -176,7 +178,8 @@ fn simulate(seed: u64, world: &mut World, breaks: bool) -> Vec<Result<Interval, 
     claims
 }
 
-/// The 99th percentile of the interval width, and the percentage of instants at which there was an interval.
+/// The 99th percentile of the time estimates' widths, and the percentage of instants at which an estimate was
+/// available.
 fn summarise(claims: &[Result<Interval, Unknown>]) -> (Duration, usize) {
     let mut widths: Vec<Duration> = claims.iter().flatten().map(|interval| interval.width()).collect();
     widths.sort_unstable();

@@ -13,20 +13,21 @@ use std::time::Duration;
 use super::{Bound, Estimate, Probe, Reading, Unknown, agreed};
 use crate::time::{Interval, MonotonicTime};
 
-/// Number of responses kept per member: those of two rounds.
+/// Number of time responses kept per member: enough for two rounds of probes.
 const RESPONSES_PER_MEMBER_MAX: usize = 8;
 
 /// An event that invalidates the time estimate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockDiscontinuity {
-    /// The machine was suspended, and a different clock measured the length of the suspend.
+    /// The machine was suspended for this long. A different, less accurate clock measures suspends, so the monotonic
+    /// clock may now be off.
     Slept(Duration),
     /// The wall clock was set, or the monotonic clock missed some time.
     Leapt {
         /// How far the wall clock moved ahead of the monotonic clock, in microseconds.
         by_us: i64,
     },
-    /// A member's response contradicts its earlier ones.
+    /// The time that a member reported contradicts that member's earlier responses.
     Contradicted,
 }
 
@@ -46,7 +47,7 @@ pub struct Timekeeper {
     /// The responses of each queried member, oldest first.
     members: Vec<VecDeque<Bound>>,
     seen: Reading,
-    /// Why the responses were discarded, if none has arrived since.
+    /// The event that caused all time responses to be discarded. Cleared when a new response arrives.
     broken: Option<ClockDiscontinuity>,
 }
 
@@ -106,7 +107,8 @@ impl Timekeeper {
         Estimate { made: self.seen, known }
     }
 
-    /// A member's interval for the instant `at`: the narrowest of its responses.
+    /// The true time at the instant `at` according to one member: the narrowest interval that any of the member's
+    /// responses gives.
     fn member_interval(&self, member: usize, at: MonotonicTime) -> Option<Interval> {
         self.members.get(member)?.iter().map(|bound| bound.at(at)).min_by_key(|interval| interval.width())
     }

@@ -112,9 +112,9 @@ fn read_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<WallTime, D::
     Ok(WallTime(stamp.as_microsecond()))
 }
 
-/// Whether `text` is strictly in RFC 3339 form. Extensions that the library accepts, such as a zone name in brackets,
-/// are rejected, because all members must parse a policy identically, whatever their versions of the library and zone
-/// data.
+/// Whether `text` is strictly in RFC 3339 form. Extensions that the `jiff` library accepts, such as a zone name in
+/// brackets, are rejected, because all members must parse a policy identically, whatever their versions of the library
+/// and zone data.
 fn is_rfc_3339(text: &str) -> bool {
     const DATE_AND_TIME: &[u8] = b"0000-00-00T00:00:00";
     let fits = |form: &[u8], bytes: &[u8]| {

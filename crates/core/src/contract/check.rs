@@ -1,7 +1,7 @@
 //! Validates a backup policy and builds its [`ValidatedPolicy`].
 //!
-//! The result depends on the policy and the zone data, but not on the clock: windows and blackouts in different zones
-//! are compared over one winter and one summer fortnight of a fixed year.
+//! The result depends on the policy and the time zone database, but not on the clock: run windows and blackouts in
+//! different time zones are compared over one winter and one summer fortnight of a fixed year.
 
 use std::collections::BTreeSet;
 
@@ -13,15 +13,17 @@ use super::recurrence::{DAY_S, Recurrence, Slots};
 use super::run_windows::{RunWindows, Week, once};
 use super::{BackupPolicy, BackupPolicyError, ResidencyDefault, Retention, ValidatedPolicy, Weekday, ZoneName};
 
-/// Monday, 4 January 2027, and Monday, 5 July 2027, both 00:00 UTC. Together they cover standard and summer time in
-/// both hemispheres.
+/// The Unix start times of the two sample fortnights over which run windows are validated: Monday, 4 January 2027, and
+/// Monday, 5 July 2027, both 00:00 UTC. Together they cover standard and summer time in both hemispheres.
 const FORTNIGHTS_S: [i64; 2] = [1_799_020_800, 1_814_745_600];
 
-/// A fortnight, plus one day for zone offsets.
+/// The length of each sample period over which run windows are validated: a fortnight, plus one day for time zone
+/// offsets.
 const FORTNIGHT_DAYS: i64 = 15;
 
 impl BackupPolicy {
-    /// Checks everything, and resolves the zones. `zones` may be empty; UTC and fixed offsets work without it.
+    /// Validates the whole policy, and looks up its time zones in `zones`. That database may be empty if the policy
+    /// uses only UTC and fixed offsets.
     pub fn validate(&self, zones: &TimeZoneDatabase) -> Result<ValidatedPolicy, BackupPolicyError> {
         self.check_bounds()?;
         let recurrence = self.cadence.recurrence(zones)?;
@@ -31,8 +33,8 @@ impl BackupPolicy {
         Ok(ValidatedPolicy { contract: self.clone(), recurrence, run_windows })
     }
 
-    /// Runs the checks that need no zone data: numbers, placement and list lengths. [`Self::validate`] may still reject
-    /// a policy that passes.
+    /// Runs the checks that need no time zone database: numeric ranges, the placement of copies, and list lengths.
+    /// [`Self::validate`] may still reject a policy that passes.
     pub fn check_bounds(&self) -> Result<(), BackupPolicyError> {
         self.check_numbers()?;
         self.check_placement()?;
@@ -120,7 +122,8 @@ impl BackupPolicy {
         Ok(run_windows)
     }
 
-    /// One-off blackouts are ignored here: they occur only once, and the overdue time that they cause is reported.
+    /// Checks that the weekly windows and blackouts let runs start often enough. One-off blackouts are ignored: they
+    /// don't recur, and a source that they delay is reported as overdue.
     fn check_run_windows(&self, run_windows: &RunWindows) -> Result<(), BackupPolicyError> {
         let weekly = RunWindows { once: Vec::new(), ..run_windows.clone() };
         for from in FORTNIGHTS_S {
@@ -137,7 +140,7 @@ impl BackupPolicy {
 }
 
 impl ResidencyDefault {
-    /// Checks the lengths of the lists.
+    /// Checks that no list of jurisdictions is too long.
     pub fn check_bounds(&self) -> Result<(), BackupPolicyError> {
         at_most("jurisdictions", self.jurisdictions.len(), bounds::JURISDICTIONS_MAX)?;
         at_most("forbidden", self.forbidden.len(), bounds::JURISDICTIONS_MAX)?;

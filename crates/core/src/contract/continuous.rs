@@ -1,4 +1,5 @@
-//! Continuous policies. The journal meets their RPO, so snapshots may be far apart.
+//! Backup policies of continuous sources. Such a source meets its RPO through its journal, so its snapshots may be far
+//! apart.
 
 use jiff::tz::TimeZoneDatabase;
 
@@ -30,8 +31,9 @@ impl BackupPolicy {
         matches!(self.cadence, Cadence::Continuous(_))
     }
 
-    /// The age at which the newest snapshot is overdue, in seconds. Without a journal, this is the RPO. With one, it is
-    /// at least twice the longest interval between snapshots, plus a week if windows or blackouts can delay a run.
+    /// The age at which the newest snapshot is overdue, in seconds. Without a journal, this is the RPO. With a journal,
+    /// the age is at least twice the longest interval between snapshots, plus a week if windows or blackouts can delay
+    /// a run.
     pub fn snapshot_rpo_s(&self) -> u64 {
         let Cadence::Continuous(snapshots) = &self.cadence else { return self.rpo_s };
         let interval_s = match snapshots {
@@ -45,7 +47,8 @@ impl BackupPolicy {
         (2 * interval_s + closed_s).max(self.rpo_s).max(bounds::RPO_S.0)
     }
 
-    /// The policy with the same snapshots, no journal, and an RPO that the snapshots meet.
+    /// Returns the policy with its journal turned off. The snapshot schedule stays the same, and the RPO becomes a
+    /// value that snapshots alone can meet.
     #[must_use]
     pub fn without_journal(self) -> Self {
         Self { rpo_s: self.snapshot_rpo_s(), cadence: Cadence::new(self.cadence.snapshots(), false), ..self }

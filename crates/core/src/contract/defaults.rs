@@ -1,7 +1,7 @@
-//! Residency defaults per environment or tag.
+//! Default residency settings for all sources of an environment or a tag.
 //!
-//! A backup policy holds a copy of the defaults that apply to it, so a single document decides where a source may be
-//! stored, and changes atomically.
+//! Each backup policy holds a copy of the defaults that apply to it. The policy alone therefore decides where its
+//! source may be stored, and those rules change atomically.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -54,7 +54,7 @@ impl ResidencyDefault {
 }
 
 impl BackupPolicy {
-    /// Whether the policy's allowed jurisdictions come from defaults.
+    /// Whether the policy's allowed jurisdictions are inherited from a residency default.
     pub fn inherits_jurisdictions(&self) -> bool {
         let first = self.defaults.iter().find(|default| !default.jurisdictions.is_empty());
         first.is_some_and(|default| default.jurisdictions == self.jurisdictions)
@@ -66,8 +66,8 @@ impl BackupPolicy {
         own.chain(self.defaults.iter().flat_map(ResidencyDefault::named)).collect()
     }
 
-    /// Applies the cluster's defaults that match this policy. The policy keeps its own allowed jurisdictions, unless
-    /// `inherits` is set and a default specifies some.
+    /// Applies the residency defaults in `all` that match this policy's environment or tags. The policy keeps its own
+    /// allowed jurisdictions, unless `inherits` is set and a matching default lists allowed jurisdictions.
     #[must_use]
     pub fn with_defaults(mut self, all: &[ResidencyDefault], inherits: bool) -> Self {
         let applies = |default: &&ResidencyDefault| match &default.scope {

@@ -1,4 +1,4 @@
-//! Validation errors of a backup policy. Every message names the key and says how to fix it.
+//! Validation errors of a backup policy. Every message names the invalid setting and says how to fix it.
 
 use super::ZoneName;
 
@@ -8,7 +8,7 @@ pub enum BackupPolicyError {
     /// A number is too small or too large.
     #[error("{key}: {found} is out of range; use {least} to {most}")]
     OutOfBounds {
-        /// The key.
+        /// The name of the invalid setting.
         key: String,
         /// The value found.
         found: u64,
@@ -20,20 +20,20 @@ pub enum BackupPolicyError {
     /// A list is empty.
     #[error("{key}: the list is empty; add at least one entry, or omit the key if it is optional")]
     Empty {
-        /// The key.
+        /// The name of the invalid setting.
         key: String,
     },
     /// A list is too long.
     #[error("{key}: {count} entries are too many; the limit is {most}")]
     TooMany {
-        /// The key.
+        /// The name of the invalid setting.
         key: String,
         /// The number of entries.
         count: usize,
         /// The maximum allowed.
         most: usize,
     },
-    /// Nothing would be kept.
+    /// The retention settings would keep no snapshot.
     #[error("retention: nothing would be kept; set a count or days_min")]
     NothingKept,
     /// More regions than copies.
@@ -74,27 +74,27 @@ pub enum BackupPolicyError {
     /// A start time is 24:00.
     #[error("{key}: 24:00 is the end of a day; write 00:00, and the next day")]
     BeginsAtEnd {
-        /// The key.
+        /// The name of the invalid setting.
         key: String,
     },
     /// A window or blackout has the same start and end.
     #[error("{key}: from and to are the same; for a whole day write 00:00 to 24:00")]
     NoLength {
-        /// The key.
+        /// The name of the invalid setting.
         key: String,
     },
     /// A one-off blackout does not end after it begins.
     #[error("{key}: until is not after from; swap them, or remove it")]
     Backwards {
-        /// The key.
+        /// The name of the invalid setting.
         key: String,
     },
     /// A one-off blackout is too long.
     #[error("{key}: {days} days are too long for a blackout, {most} at most; pause the source instead")]
     BlackoutTooLong {
-        /// The key.
+        /// The name of the invalid setting.
         key: String,
-        /// Its length in days.
+        /// The blackout's length in days.
         days: i64,
         /// The maximum allowed.
         most: i64,
@@ -102,9 +102,9 @@ pub enum BackupPolicyError {
     /// No time zone data is installed, or it has no zone with this name.
     #[error("{key}: unknown time zone {zone}; check its spelling, install the time zone data (tzdata), or use UTC")]
     UnknownZone {
-        /// The key.
+        /// The name of the invalid setting.
         key: String,
-        /// The zone.
+        /// The name of the unknown time zone.
         zone: ZoneName,
     },
     /// The blackouts cover all windows.

@@ -1,8 +1,9 @@
 //! The built-in groups of countries.
 //!
-//! A cluster stores a group's countries when it first uses the group, so a newer table never moves data by itself.
+//! A cluster stores a group's list of countries when it first uses the group. Upgrading to a release with different
+//! built-in lists therefore never moves data by itself.
 
-/// The date as of which the groups are correct.
+/// The date as of which the built-in groups of countries are correct.
 pub const GROUPS_AS_OF: &str = "2026-01-01";
 
 /// The member states of the European Union.

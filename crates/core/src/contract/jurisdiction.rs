@@ -55,7 +55,7 @@ pub struct Jurisdiction(String);
 pub struct NotAJurisdiction;
 
 impl Jurisdiction {
-    /// The code or name.
+    /// The country code, or the name of the group of countries.
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -82,7 +82,7 @@ impl BackupPolicy {
         self.environment.as_ref().map_or("production", Label::as_str)
     }
 
-    /// The tags of a snapshot: the policy's, then those given for this run.
+    /// The tags for a new snapshot: the policy's tags, followed by the tags `given` for this run.
     pub fn tags_with(&self, given: &[String]) -> Vec<String> {
         let own = self.snapshot_tags().map(|tag| tag.0.clone()).filter(|tag| !given.contains(tag));
         own.chain(given.iter().cloned()).collect()
@@ -93,14 +93,14 @@ impl BackupPolicy {
         self.tags.iter().any(|tag| tag.0 == IMPORTED_TAG)
     }
 
-    /// Marks the policy as that of imported dumps.
+    /// Adds the reserved tag that marks the policy's source as holding imported dumps.
     pub fn mark_imported(&mut self) {
         if !self.is_imported() {
             self.tags.insert(0, Label(IMPORTED_TAG.to_owned()));
         }
     }
 
-    /// The lowest feature level that supports every field that is set.
+    /// The lowest cluster feature level that supports all the settings used in this policy.
     pub fn feature_level(&self) -> FeatureLevel {
         let Retention { last, hourly, days_max, .. } = self.retention;
         if !self.tag_rules().is_empty() || self.is_imported() {

@@ -1,9 +1,10 @@
 //! The slots (scheduled times) of a schedule: finds the latest and the next, and counts those between two times.
 //!
-//! A slot is an instant, and its period is identified by that instant's minute, so a source's periods stay comparable
-//! when its policy changes. If a clock change skips a scheduled local time, the slot moves to the end of that gap and
-//! merges with any other slots there. A local time that occurs twice is a slot only the first time. No computation
-//! iterates over the whole elapsed time, so a clock that is years ahead costs no more than a correct one.
+//! Each slot starts a schedule period, which is numbered by the slot's minute since the Unix epoch. A source's period
+//! numbers therefore stay comparable when its policy changes. If a clock change skips a scheduled local time, the slot
+//! moves to the end of that gap and merges with any other slots there. A local time that occurs twice is a slot only
+//! the first time. No computation iterates over the whole elapsed time, so a clock that is years ahead costs no more
+//! than a correct one.
 
 use std::fmt;
 
@@ -21,16 +22,16 @@ pub(super) const WEEK_S: i64 = 7 * DAY_S;
 /// The latest second that calendar arithmetic supports, in the year 8973. Later times are clamped to it.
 const WALL_S_MAX: i64 = 221_000_000_000;
 
-/// Number of days that a search covers: a week, plus the days that a zone skips or repeats when it crosses the date
-/// line.
+/// The number of days to search for the next or latest scheduled time: a week, plus the days that a time zone skips or
+/// repeats when it moves across the date line.
 const SEARCH_DAYS: usize = 10;
 
-/// Number of weeks whose slots are counted individually. Earlier weeks of a longer span are counted by multiplication,
-/// so slots that a clock change merges into one are still counted separately there.
+/// When the scheduled times in a long span are counted, only this many final weeks are enumerated. Earlier weeks are
+/// counted by multiplication, so in those weeks two scheduled times count twice even if a clock change merges them.
 const EXACT_WEEKS: i64 = 8;
 
-/// Number of zone transitions that are searched for the end of a gap in local time. The first transition ends the gap,
-/// unless the zone changes its name at the same time.
+/// The maximum number of time zone transitions to examine when looking for the end of a gap (local times that a clock
+/// change skips). The first transition ends the gap, unless the zone changes its name at the same time.
 const GAP_TRANSITIONS_MAX: usize = 4;
 
 /// Converts a wall clock time to Unix seconds, clamped to the range that calendar arithmetic supports.
@@ -38,15 +39,15 @@ pub(crate) fn wall_seconds(wall: WallTime) -> i64 {
     wall.0.div_euclid(1_000_000).clamp(0, WALL_S_MAX)
 }
 
-/// One period of a source's schedule, identified by the minute of its slot, counted from the Unix epoch.
+/// One period of a source's schedule, numbered by its scheduled start time in minutes since the Unix epoch.
 ///
-/// A source's periods only increase. A manual run has its own period.
+/// A source's period numbers only increase. A manual run has its own period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Period(pub u64);
 
 impl Period {
-    /// The period of an instant given in Unix seconds.
+    /// The schedule period whose number is the minute that contains `second`, a Unix time.
     pub(crate) fn of_second(second: i64) -> Self {
         Self(u64::try_from(second.div_euclid(60)).unwrap_or(0))
     }
@@ -68,25 +69,25 @@ impl fmt::Display for Period {
     }
 }
 
-/// A validated schedule: its zone is resolved and its lists are not empty.
+/// A validated schedule: its time zone is resolved, and its lists of weekdays and times are not empty.
 #[derive(Clone, Debug)]
 pub(crate) enum Recurrence {
     Every { step_s: i64 },
     Calendar(Slots),
 }
 
-/// Times of the day on days of the week.
+/// The scheduled times of a calendar schedule: local times of day on selected weekdays.
 #[derive(Clone, Debug)]
 pub(crate) struct Slots {
     pub(super) zone: TimeZone,
     /// Whether each weekday is enabled, starting with Monday.
     pub(super) days: [bool; 7],
-    /// Minutes of the day, ascending, below 1440.
+    /// The scheduled times of day in minutes since midnight, ascending and below 1440.
     pub(super) minutes: Vec<u16>,
 }
 
 impl Recurrence {
-    /// The latest slot at or before `now`, both in seconds since 1970.
+    /// The latest scheduled time at or before `now`, both in seconds since 1970.
     pub(crate) fn latest(&self, now: i64) -> Option<i64> {
         match self {
             Self::Every { step_s } => (now >= 0).then(|| now - now.rem_euclid(*step_s)),
@@ -94,7 +95,7 @@ impl Recurrence {
         }
     }
 
-    /// The first slot after `now`.
+    /// The first scheduled time after `now`.
     pub(crate) fn next(&self, now: i64) -> Option<i64> {
         match self {
             Self::Every { step_s } => now.checked_sub(now.rem_euclid(*step_s))?.checked_add(*step_s),
@@ -102,7 +103,7 @@ impl Recurrence {
         }
     }
 
-    /// The number of slots after `from` and before `to`.
+    /// The number of scheduled times after `from` and before `to`.
     pub(crate) fn count_between(&self, from: i64, to: i64) -> u64 {
         if to <= from {
             return 0;
@@ -115,7 +116,8 @@ impl Recurrence {
         }
     }
 
-    /// The shortest and the longest gap between consecutive slots in seconds, assuming that every day has 24 hours.
+    /// The shortest and the longest gap between consecutive scheduled times, in seconds, assuming that every day has 24
+    /// hours.
     pub(crate) fn gaps_s(&self) -> (i64, i64) {
         match self {
             Self::Every { step_s } => (*step_s, *step_s),
@@ -149,7 +151,8 @@ impl Slots {
         None
     }
 
-    /// Skips whole weeks from the first slot instead of from `from`. Unlike `from`, a slot is never in the second
+    /// Counts the scheduled times after `from` and before `to`. A long span is shortened by skipping whole weeks of
+    /// local time. The skip starts at the first scheduled time: unlike `from`, that time is never in the second
     /// occurrence of an hour that a clock change repeats.
     fn count_between(&self, from: i64, to: i64) -> u64 {
         let Some(first) = self.next(from).filter(|slot| *slot < to) else { return 0 };
@@ -165,7 +168,7 @@ impl Slots {
         count
     }
 
-    /// The same local time and weekday, `weeks` weeks later.
+    /// The instant `weeks` weeks after `from`, at the same local time and weekday.
     fn weeks_later(&self, from: i64, weeks: i64) -> Option<i64> {
         let local = self.zone.to_datetime(Timestamp::from_second(from).ok()?);
         let later = local.checked_add(jiff::Span::new().try_weeks(weeks).ok()?).ok()?;
@@ -186,7 +189,7 @@ impl Slots {
         Some(self.zone.to_datetime(Timestamp::from_second(now).ok()?).date())
     }
 
-    /// The slots of a date, ascending; several may be the same instant.
+    /// The scheduled times on `date`, ascending. A clock change can map several of them to the same instant.
     fn of_date(&self, date: Date) -> impl DoubleEndedIterator<Item = Option<i64>> {
         let day = usize::from(Weekday::from(date.weekday()).ordinal());
         let minutes = if self.days.get(day) == Some(&true) { self.minutes.as_slice() } else { &[] };
@@ -198,7 +201,8 @@ fn time(minute: u16) -> Option<Time> {
     Time::new(i8::try_from(minute / 60).ok()?, i8::try_from(minute % 60).ok()?, 0, 0).ok()
 }
 
-/// The first instant with this local time, or the end of the gap if a clock change skips it.
+/// The first instant at which the local time in `zone` is `local`. If a clock change skips `local`, returns the end of
+/// the skipped interval.
 fn instant(zone: &TimeZone, local: DateTime) -> Option<i64> {
     let at = |offset: Offset| offset.to_timestamp(local).ok();
     let stamp = match zone.to_ambiguous_timestamp(local).offset() {

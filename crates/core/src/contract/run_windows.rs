@@ -1,7 +1,8 @@
 //! When runs may start: within the windows, and outside the blackouts.
 //!
 //! A weekly window is a list of intervals in seconds since Monday 00:00, local time. Local time is linear between two
-//! changes of a zone's offset, so the next boundary is found by subtraction instead of by iterating over minutes.
+//! changes of a zone's offset, so the next start or end of a window is found by subtraction instead of by iterating
+//! over minutes.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -13,9 +14,9 @@ use crate::contract::calendar::Span;
 /// 1 January 1970 was a Thursday, three days after Monday.
 const MONDAY_OFFSET_S: i64 = 3 * DAY_S;
 
-/// The maximum number of boundaries that a search crosses. A policy has at most a few thousand per year, and a
-/// validated policy allows a run within a fortnight. Only long blackouts delay that further, and each is a single
-/// boundary.
+/// The maximum number of window and blackout boundaries to cross when searching for the next time at which runs are
+/// allowed or blocked. A policy has at most a few thousand boundaries per year, and a validated policy allows a run
+/// within a fortnight. Only long blackouts delay a run further, and each of them counts as one boundary.
 const EDGES_MAX: usize = 4096;
 
 /// Whether runs may start at an instant.
@@ -29,7 +30,7 @@ pub(crate) enum WindowState {
 /// The windows and blackouts of a policy, with their zones resolved.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunWindows {
-    /// If this is empty, runs may start at any time outside the blackouts.
+    /// The weekly windows in which runs may start. If there are none, runs may start at any time outside the blackouts.
     pub(super) windows: Vec<Week>,
     pub(super) weekly: Vec<Week>,
     /// The start and end of each one-off blackout, in Unix seconds.
@@ -45,7 +46,8 @@ pub(super) struct Week {
 }
 
 impl RunWindows {
-    /// The state at `now`, and the first instant at which it may change.
+    /// Returns whether windows and blackouts allow a run at `now`, and the first instant at which the answer may
+    /// change.
     pub(super) fn state(&self, now: i64) -> (WindowState, i64) {
         let once = self.once.iter().filter(|(from, until)| (*from..*until).contains(&now)).map(|(_, until)| *until);
         let weekly: Vec<(bool, i64)> = self.weekly.iter().map(|week| week.state(now)).collect();
@@ -63,7 +65,7 @@ impl RunWindows {
         (WindowState::Open, next.unwrap_or(i64::MAX))
     }
 
-    /// The state at `now`.
+    /// Whether windows and blackouts allow a run to start at `now`.
     pub(crate) fn at(&self, now: i64) -> WindowState {
         self.state(now).0
     }
@@ -94,8 +96,8 @@ impl RunWindows {
         None
     }
 
-    /// The longest time in which no run may start, within the `days` after `from`. A closed period that extends beyond
-    /// those days is cut off at their end.
+    /// The length in seconds of the longest interval in which no run may start, within `days` days after `from`. An
+    /// interval that extends beyond the last day is cut off there.
     pub(super) fn closed_s_max(&self, from: i64, days: i64) -> i64 {
         let end = from + days * DAY_S;
         let (mut at, mut longest) = (from, 0);
@@ -161,7 +163,7 @@ fn merged(mut intervals: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
     out
 }
 
-/// A one-off blackout in whole seconds, rounded outwards.
+/// The start and end of a one-off blackout in Unix seconds. The start is rounded down and the end up.
 pub(super) fn once(span: &Span) -> (i64, i64) {
     let until = crate::time::WallTime(span.until.0.saturating_add(999_999));
     (wall_seconds(span.from), wall_seconds(until))

@@ -1,8 +1,8 @@
 //! Retention rules for tags.
 //!
-//! A rule is stored in [`BackupPolicy::tags`] as `keep TAG DAYSd`, because another field would break callers' struct
-//! literals. No tag contains a space, so a rule can't be mistaken for a tag, and a release without these rules rejects
-//! the policy.
+//! A rule is stored in [`BackupPolicy::tags`] as `keep TAG DAYSd`, because adding a field to the policy would break
+//! callers' struct literals. No tag contains a space, so a rule can't be mistaken for a tag, and a release without
+//! these rules rejects the policy.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize as _, Deserializer};
 
 use super::{BackupPolicy, Label};
 
-/// The number of days for which the snapshots with each tag are kept.
+/// Maps a tag to the number of days for which snapshots with that tag are kept.
 pub type TagRules = BTreeMap<Label, u32>;
 
 fn rule(entry: &str) -> Option<(Label, u32)> {
@@ -41,7 +41,7 @@ impl BackupPolicy {
         self.tags = self.snapshot_tags().cloned().chain(entries).collect();
     }
 
-    /// Whether this policy keeps the snapshots with any tag for less time than an earlier policy.
+    /// Whether this policy removes or shortens any of the per-tag retention rules in the policy `before`.
     pub fn shortens_tag_rules(&self, before: &Self) -> bool {
         let rules = self.tag_rules();
         before.tag_rules().iter().any(|(tag, days)| rules.get(tag).is_none_or(|now| now < days))

@@ -1,8 +1,9 @@
 //! A validated backup policy with its time zones resolved.
 //!
-//! Only [`BackupPolicy::validate`] creates a [`ValidatedPolicy`], so code that holds one need not validate again. It is
-//! only a cache: the catalogue stores policies, and members with different zone data can derive slightly different run
-//! times from the same policy. That can only make a run early or late, because periods are recorded by number.
+//! Only [`BackupPolicy::validate`] creates a [`ValidatedPolicy`], so code that holds one need not validate again. The
+//! validated form is only a cache: the coordinator's catalog stores the policy as written, and members with different
+//! time zone data can derive slightly different run times from the same policy. Such a difference can only make a run
+//! early or late, because the catalog records each run's schedule period by number.
 
 use super::recurrence::{Recurrence, wall_seconds};
 use super::run_windows::RunWindows;
@@ -23,12 +24,14 @@ impl ValidatedPolicy {
         &self.contract
     }
 
-    /// The number of periods after `from` and before `to`, which is how many were skipped between two runs.
+    /// The number of schedule periods after `from` and before `to`. Given the periods of two consecutive runs, this is
+    /// how many scheduled runs were skipped.
     pub fn periods_between(&self, from: Period, to: Period) -> u64 {
         self.recurrence.count_between(from.second(), to.second())
     }
 
-    /// For how many more seconds runs may start: 0 if none may start now, and `None` if no end is found.
+    /// The seconds until windows or blackouts next prevent runs from starting. Returns 0 if no run may start now, and
+    /// `None` if no such time is found.
     pub fn open_s(&self, now: WallTime) -> Option<u64> {
         let now = wall_seconds(now);
         u64::try_from(self.run_windows.next_closed(now)?.saturating_sub(now)).ok()

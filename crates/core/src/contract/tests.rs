@@ -23,8 +23,8 @@ pub(crate) fn terms(contract: &BackupPolicy) -> ValidatedPolicy {
     contract.validate(&TimeZoneDatabase::none()).unwrap()
 }
 
-/// Zones with every kind of rule, none of which needs zone data: Berlin, New York, Lord Howe (a half-hour shift), and
-/// two with fixed offsets.
+/// Sample time zones that cover every kind of offset rule and need no time zone database: Berlin, New York, Lord Howe
+/// (a half-hour shift), and two with fixed offsets.
 pub(crate) fn zones() -> Vec<TimeZone> {
     let rules =
         ["CET-1CEST,M3.5.0,M10.5.0/3", "EST5EDT,M3.2.0,M11.1.0", "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0", "UTC0"];

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 use serde::{Deserialize, Serialize};
 
-/// The longest name in use has 32 characters.
+/// The maximum length of a time zone name. The longest real name has 32 characters.
 const NAME_BYTES_MAX: usize = 64;
 
 /// Fixed offsets in use lie between -12:00 and +14:00.
@@ -48,7 +48,7 @@ impl ZoneName {
     }
 }
 
-/// The minutes of `+HH:MM` or `-HH:MM`.
+/// Parses a UTC offset of the form `+HH:MM` or `-HH:MM` into signed minutes.
 fn offset_minutes(text: &str) -> Option<i32> {
     let (sign, rest) = match text.as_bytes().first()? {
         b'+' => (1, text.strip_prefix('+')?),

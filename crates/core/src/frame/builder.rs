@@ -10,14 +10,15 @@ use super::ObjectKind;
 /// Maximum size of the kind and length that precede an object's body.
 const OBJECT_HEADER_MAX: usize = 11;
 
-/// A zstd block has its own entropy tables, which pay off from about this size.
+/// The minimum size of a separate zstd block. Each block stores its own entropy tables, which cost more than they save
+/// below about this size.
 const BLOCK_BYTES_MIN: usize = 1024;
 
-/// The bytes before a long column's values get their own zstd block if there are at least this many. Otherwise they
-/// share the column's block.
+/// When a leaf is compressed, the bytes that precede a long column's values get their own zstd block if there are at
+/// least this many. Otherwise those bytes share the column's block.
 const LEAD_BYTES_MIN: usize = 256;
 
-/// The id and kind of the object in one slot of a frame.
+/// The id and kind of one object in a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The object's id.
@@ -34,7 +35,7 @@ pub struct PlainFrame {
 }
 
 impl PlainFrame {
-    /// The objects by slot.
+    /// The id and kind of each object, in the objects' order in the frame.
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }
@@ -44,8 +45,8 @@ impl PlainFrame {
         self.plain.len()
     }
 
-    /// Offsets at which zstd blocks should end, ascending: the column boundaries of full leaves, since columns differ
-    /// in their statistics.
+    /// The ascending offsets at which zstd blocks should end. These are the column boundaries in full leaves: each
+    /// column has its own byte distribution, so it compresses better in its own block.
     pub(super) fn block_ends(&self) -> Result<Vec<usize>, Malformed> {
         let (mut reader, mut ends) = (Reader::new(&self.plain, "frame"), Vec::new());
         let mut end_at = |position: usize, least: usize| {
@@ -98,7 +99,7 @@ impl FrameBuilder {
         Ok(full)
     }
 
-    /// The slot that the next object gets, if it fits into the current frame.
+    /// The index that the next object gets in the current frame, if the object fits.
     pub fn next_slot(&self) -> usize {
         self.entries.len()
     }

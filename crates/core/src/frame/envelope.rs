@@ -5,8 +5,8 @@
 //!            | 1  varint(plain length)  zstd frame (no checksum, no content size)
 //! ```
 //!
-//! A reader authenticates the data first, so the declared length comes from the writer. The reader still allocates no
-//! more than the caller's limit, and the frame must decompress to exactly the declared length.
+//! A reader authenticates the data first, so the declared plain length can't have been tampered with. The reader still
+//! allocates no more than the caller's limit, and the frame must decompress to exactly the declared length.
 
 use std::io;
 
@@ -17,9 +17,9 @@ use super::{Entry, Frame, PlainFrame};
 use crate::codec::{Malformed, Reader, put_varint};
 use crate::limits::FRAME_PLAIN_BYTES_MAX;
 
-/// The flag for uncompressed bytes.
+/// The leading byte that marks the following data as uncompressed.
 pub(crate) const STORED: u8 = 0;
-/// The flag for a zstd frame.
+/// The leading byte that marks the following data as compressed with zstd.
 pub(crate) const ZSTD: u8 = 1;
 
 /// The size of a zstd block header.
@@ -34,7 +34,7 @@ pub struct CompressedFrame {
 }
 
 impl CompressedFrame {
-    /// The objects by slot.
+    /// The id and kind of each object, in the objects' order in the frame.
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }
@@ -65,7 +65,8 @@ impl Compressor {
     /// Creates a context. Fails only if memory can't be allocated.
     pub fn new() -> io::Result<Self> {
         let mut inner = zstd::bulk::Compressor::new(0)?;
-        // The envelope stores the length, and the authentication tag is a stronger checksum.
+        // Omit zstd's content size and checksum. Our own header stores the length, and the encryption's authentication
+        // tag is a stronger checksum.
         inner.include_contentsize(false)?;
         inner.include_checksum(false)?;
         inner.include_dictid(false)?;
@@ -74,18 +75,19 @@ impl Compressor {
 
     /// Compresses a frame at a zstd level.
     pub fn compress(&mut self, frame: PlainFrame, level: i32) -> io::Result<CompressedFrame> {
-        // Block borders only affect the size, so a leaf that can't be parsed is compressed without them.
+        // Ending zstd blocks at column boundaries only improves compression. If a leaf can't be parsed to find its
+        // columns, the frame is compressed without those boundaries.
         let envelope = self.envelope_in_blocks(&frame.plain, &frame.block_ends().unwrap_or_default(), level)?;
         Ok(CompressedFrame { envelope, plain_len: frame.plain.len(), entries: frame.entries })
     }
 
-    /// Compresses bytes into an envelope.
+    /// Compresses bytes into an envelope: a short header that states whether zstd was used, followed by the data.
     pub(crate) fn envelope(&mut self, plain: &[u8], level: i32) -> io::Result<Vec<u8>> {
         self.envelope_in_blocks(plain, &[], level)
     }
 
-    /// Compresses bytes into an envelope, ending a zstd block at each of the ascending offsets `ends`. Matches still
-    /// cross blocks.
+    /// Like `envelope`, but ends a zstd block at each of the ascending offsets `ends`. A block can still refer to
+    /// matching bytes in earlier blocks.
     fn envelope_in_blocks(&mut self, plain: &[u8], ends: &[usize], level: i32) -> io::Result<Vec<u8>> {
         let failed = |code| io::Error::other(zstd_safe::get_error_name(code));
         self.inner.context_mut().reset(ResetDirective::SessionOnly).map_err(failed)?;
@@ -134,7 +136,7 @@ impl Decompressor {
         Frame::parse(self.open(envelope, FRAME_PLAIN_BYTES_MAX, "frame")?)
     }
 
-    /// Decompresses an envelope. Fails if the plaintext exceeds `max` bytes.
+    /// Decompresses the output of `Compressor::envelope`. Fails if the plaintext exceeds `max` bytes.
     pub(crate) fn open(&mut self, envelope: &[u8], max: usize, what: &'static str) -> Result<Vec<u8>, Malformed> {
         let mut reader = Reader::new(envelope, what);
         match reader.u8()? {

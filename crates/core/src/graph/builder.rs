@@ -78,7 +78,8 @@ impl<'r> GraphBuilder<'r> {
         definitions.into_iter().try_for_each(|definitions| definitions.take(record))
     }
 
-    /// Tracks a column, so that its maximum value can be computed from the records; see [`ClassPlan::tracked`].
+    /// Adds a column to those that are read from each record, so that the caller can compute the column's maximum
+    /// value; see [`ClassPlan::tracked`].
     pub fn track(&mut self, class: &str, column: &str) {
         let Some(plan) = self.graph.by_name.get(class).and_then(|at| self.graph.plans.get_mut(*at)) else { return };
         if let Some(id) = plan.schema.column_named(column).map(|column| column.id)
@@ -171,7 +172,8 @@ impl<'r> GraphBuilder<'r> {
         columns.iter().map(|id| plan.slot(*id)).collect()
     }
 
-    /// Returns the target set for these columns of a class, creating it if necessary.
+    /// Registers these columns of a class as a `TargetSet` that references can point to, and returns its id. An
+    /// existing set with the same columns is reused.
     fn set(&mut self, class: usize, columns: &[ColumnId]) -> Option<SetId> {
         let place = (class, columns.to_vec());
         if let Some(known) = self.sets_by_columns.get(&place) {
@@ -187,7 +189,7 @@ impl<'r> GraphBuilder<'r> {
         Some(id)
     }
 
-    /// The target set for a class's key, if the key is a single column.
+    /// The `TargetSet` for references to a class's key; `None` unless the key is a single column.
     fn key_set(&mut self, class: usize) -> Option<SetId> {
         match self.graph.plans.get(class)?.schema.key.clone() {
             KeySpec::Columns(columns) if columns.len() == 1 => self.set(class, &columns),
@@ -195,7 +197,8 @@ impl<'r> GraphBuilder<'r> {
         }
     }
 
-    /// The target set for the keys of all classes whose key is a single text column.
+    /// The `TargetSet` for references that may point into any class. It covers the keys of all classes whose key is a
+    /// single text column.
     fn all_keys_set(&mut self) -> Option<SetId> {
         let known = self.graph.sets.iter().position(|set| set.spans_classes);
         let id = SetId(u32::try_from(known.unwrap_or(self.graph.sets.len())).ok()?);
@@ -246,7 +249,8 @@ impl<'r> GraphBuilder<'r> {
         let names: Vec<String> = self.graph.plans.iter().map(|plan| plan.schema.name.clone()).collect();
         for name in names.iter().chain(&self.elsewhere.clone()) {
             if let Some(value) = template.value_of(name) {
-                // The value may resolve to a class other than this one, because a short name can match several.
+                // Look the class up again from the type value. The result may differ from `name`, because a name
+                // without its schema can match several classes.
                 let lead = self.lead(&template.fill(&[value.to_owned()]));
                 put(value, lead);
             }

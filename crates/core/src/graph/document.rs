@@ -9,7 +9,7 @@ use super::rules::RuleError;
 /// Maximum nesting depth of a parsed array.
 const ARRAY_LEVELS_MAX: usize = 32;
 
-/// A path into a document.
+/// A path that selects values inside a JSON document or an array.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DocumentPath(Vec<Step>);
 

@@ -1,7 +1,7 @@
 //! Extracts a record's references, and the values by which other records can refer to it.
 //!
-//! This module only reads slots: the cells that a class's plan has extracted from a record. The caller checks whether a
-//! target exists.
+//! The input is not the whole record but its `Slots`: the relevant cells, which `ClassPlan::cells` has already
+//! extracted. The caller checks whether a target exists.
 
 use serde_json::Value;
 
@@ -16,11 +16,11 @@ use super::types::{TypeMap, TypeTarget};
 /// The target of one reference of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReferenceTarget<'a> {
-    /// The record that has these values in the set's columns.
+    /// The reference points to the record that has these values in the columns of this `TargetSet`.
     To(SetId, &'a [u8]),
-    /// A class that does not exist, as the record names it.
+    /// The reference points to a class that does not exist. Holds the name that the record gives for that class.
     NoClass(String),
-    /// A type without an id, or an id without a type.
+    /// A reference by type and id is incomplete: only one of the two values is set.
     Half,
     /// No target: the reference is empty.
     Nowhere,
@@ -32,11 +32,12 @@ pub type Large<'l, E> = dyn FnMut(&Cell<'_>) -> Result<Vec<u8>, E> + 'l;
 /// Callback that receives a reference and its target.
 pub type LeadVisit<'v, E> = dyn FnMut(&PlannedReference, ReferenceTarget<'_>) -> Result<(), E> + 'v;
 
-/// Callback that receives a target set and the record's values in that set's columns.
+/// Callback that receives the id of a `TargetSet` (columns that other records can refer to), and the record's values in
+/// those columns.
 pub type SetVisit<'v, E> = dyn FnMut(SetId, &[u8]) -> Result<(), E> + 'v;
 
-/// Callback that receives an end, such as one end of a cable: the index of the `EndsRule`, the key of the record that
-/// has the end, and the value that distinguishes it from that record's other ends.
+/// Callback for a record that is an endpoint of another record, such as one end of a cable. It receives the index of
+/// the `EndsRule`, the key of the other record (the cable), and the value that identifies which end this is.
 pub type EndVisit<'v, E> = dyn FnMut(usize, &[u8], &[u8]) -> Result<(), E> + 'v;
 
 /// Buffers that are reused across records.
@@ -47,8 +48,8 @@ pub struct Scratch {
 }
 
 impl ClassPlan {
-    /// Visits every reference of the record in `slots`: once, or once per occurrence in a document. References that
-    /// can't be checked are skipped.
+    /// Visits every reference of the record whose cells are in `slots`. A reference inside a JSON document or array is
+    /// visited once per occurrence. References that can't be checked are skipped.
     pub fn visit_references<E: From<Malformed>>(
         &self,
         slots: &Slots<'_>,
@@ -72,7 +73,8 @@ impl ClassPlan {
         Ok(())
     }
 
-    /// Whether a record meets a reference's condition, and none of the conditions that take precedence.
+    /// Whether a reference applies to a record. The record must meet the reference's condition, and must not meet the
+    /// condition of an earlier rule for the same columns.
     fn applies(
         &self,
         reference: &PlannedReference,
@@ -197,11 +199,12 @@ impl ClassPlan {
         }
     }
 
-    /// Appends the values that identify the record as an edge. Returns false if the record is not an edge, or
-    /// duplicates are not checked.
+    /// For an edge (a record that links other records), appends the values by which duplicate edges are detected.
+    /// Returns false if the record is not an edge, or if its rule does not check for duplicates.
     pub fn put_edge(&self, slots: &Slots<'_>, out: &mut Vec<u8>) -> Result<bool, Malformed> {
         let same = self.edge.as_ref().map_or(&[][..], |edge| &edge.same);
-        // Some edges have no second end. Missing ends compare equal.
+        // Some edges have no second endpoint. Encode every missing value as 0, so that duplicates of such edges are
+        // still detected.
         for at in same {
             if !self.put_tuple(&[*at], slots, out)? {
                 out.push(0);
@@ -210,7 +213,7 @@ impl ClassPlan {
         Ok(!same.is_empty())
     }
 
-    /// The names of an edge's required columns that are empty.
+    /// The names of the columns that are empty in this record although its `EdgeRule` requires a value.
     pub fn empty_ends<'p>(&'p self, slots: &'p Slots<'_>) -> impl Iterator<Item = &'p str> {
         let filled = self.edge.as_ref().map_or(&[][..], |PlannedEdge { filled, .. }| filled);
         let is_empty =
@@ -227,8 +230,8 @@ impl ClassPlan {
         matches!(put, Some(Ok(true))) && key_value == [3, 0]
     }
 
-    /// Visits the ends that the record represents: the rule's index, the key of the record that the end belongs to, and
-    /// which end it is.
+    /// Calls `visit` for each `EndsRule` under which this record is an endpoint of another record, such as one end of a
+    /// cable. Passes the rule's index, the other record's key, and the value that identifies which end this is.
     pub fn visit_ends<E: From<Malformed>>(
         &self,
         slots: &Slots<'_>,
@@ -244,12 +247,14 @@ impl ClassPlan {
         })
     }
 
-    /// How many ends a record of the class needs, by rule.
+    /// The number of endpoints that each record of the class must have, such as two for a cable. There is one entry per
+    /// `EndsRule`.
     pub fn needs(&self) -> &[NeededEnds] {
         &self.needs
     }
 
-    /// Visits the integers in the tracked columns, each with its index among the tracked columns.
+    /// Visits the record's integer values in the columns registered with `GraphBuilder::track`. Each value comes with
+    /// its column's index among those columns.
     pub fn visit_tracked(&self, slots: &Slots<'_>, visit: &mut dyn FnMut(usize, i64)) -> Result<(), Malformed> {
         let mut key_value = Vec::new();
         for (number, (_, at)) in self.tracked.iter().enumerate() {
@@ -265,7 +270,7 @@ impl ClassPlan {
     }
 }
 
-/// Visits a `type:id` string in a document.
+/// Resolves a `type:id` string from a JSON document or array, and passes the target to `visit`.
 fn typed<E: From<Malformed>>(
     reference: &PlannedReference,
     types: &TypeMap,
@@ -285,7 +290,7 @@ fn typed<E: From<Malformed>>(
     }
 }
 
-/// Visits a key in a document.
+/// Resolves a record key from a JSON document or array, and passes the target to `visit`.
 fn keyed<E: From<Malformed>>(
     reference: &PlannedReference,
     lead: &TypeTarget,

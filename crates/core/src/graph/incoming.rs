@@ -18,14 +18,15 @@ pub struct Incoming {
     pub class: String,
     /// The name of the reference.
     pub reference: String,
-    /// Whether the given record owns the referring records.
+    /// Whether the referenced record owns the referring records.
     pub belongs: bool,
     /// The values of the referring columns.
     pub values: Tuple,
 }
 
 impl ReferenceGraph {
-    /// Returns the values that records referring to this record would hold, for each class.
+    /// For each reference that can point to `record`, returns the referring class and the column values that a
+    /// referring record would hold.
     pub fn incoming(&self, class: &str, record: &[u8]) -> Result<Vec<Incoming>, Malformed> {
         let Some(plan) = self.plan(class) else { return Ok(Vec::new()) };
         let mut slots = Vec::new();
@@ -60,7 +61,8 @@ fn belongs(plan: &ClassPlan, reference: &PlannedReference) -> bool {
     !plan.may_dangle && reference.kind == Kind::Declared && reference.columns.iter().all(never_empty)
 }
 
-/// The column values with which a reference would point to the given tuple of a set.
+/// The values that the columns of `reference` must hold to point to a given record. That record is identified by its
+/// `values` in the columns of `set`.
 fn referring_values(plan: &ClassPlan, reference: &PlannedReference, set: SetId, values: &[u8]) -> Vec<Tuple> {
     let tuple = |key_values: Vec<KeyValue<'_>>| {
         let pairs: Vec<(&ColumnId, KeyValue<'_>)> = reference.columns.iter().zip(key_values).collect();

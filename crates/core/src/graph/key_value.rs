@@ -1,4 +1,4 @@
-//! Normalised key values, in which a reference is compared with its target regardless of column types.
+//! Normalises key values, so that a reference can be compared with its target even if their column types differ.
 //!
 //! `5`, `'5'` and `5.0` are the same key, and so are a UUID and its text. The values of several columns form a tuple. A
 //! tuple keeps enough information to be converted back into cells of the target. Differences that the engine ignores in
@@ -27,13 +27,13 @@ pub(super) struct ValueNormaliser {
 /// The differences that an engine ignores when it compares values of a type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Comparison {
-    /// No differences.
+    /// Values must match exactly.
     Exact,
-    /// Letter case.
+    /// Letter case is ignored.
     Case,
-    /// Trailing spaces.
+    /// Trailing spaces are ignored.
     Padding,
-    /// Trailing zeros of a fraction.
+    /// Trailing zeros after the decimal point are ignored.
     Fraction,
 }
 
@@ -148,7 +148,7 @@ fn number_text(value: f64) -> String {
     if value.fract() == 0.0 && value.abs() < 1e15 { format!("{value:.0}") } else { format!("{value:?}") }
 }
 
-/// One value of a tuple.
+/// The normalised value of one column of a key or reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KeyValue<'a> {
     /// An integer.
@@ -210,7 +210,8 @@ impl<'a> Iterator for Values<'a> {
     }
 }
 
-/// Converts a tuple of one UUID to the text of its 32 digits. Returns any other tuple unchanged.
+/// Converts an encoded tuple of one UUID into a tuple that holds the UUID as text: 32 hexadecimal digits without
+/// dashes. Returns any other tuple unchanged.
 pub(super) fn undashed(tuple: &[u8]) -> Vec<u8> {
     let Some(KeyValue::Uuid(uuid)) = Values::new(tuple).next() else { return tuple.to_vec() };
     let mut digits = Vec::new();
@@ -224,12 +225,13 @@ pub fn tuple_text(tuple: &[u8]) -> String {
     texts.collect::<Vec<_>>().join(",")
 }
 
-/// The key for the tuple digests of one run. It should be random, because anyone who knows it can construct collisions.
+/// The SipHash key under which one reference check hashes tuples of column values. The key should be random, because
+/// anyone who knows it can construct collisions.
 #[derive(Clone, Copy, Debug)]
 pub struct TupleKey(pub [u8; 16]);
 
 impl TupleKey {
-    /// The digest of bytes that are not a tuple.
+    /// Hashes raw bytes, without interpreting them as a tuple of normalised values.
     pub fn digest_bytes(&self, domain: u64, bytes: &[u8]) -> u64 {
         let mut hasher = SipHasher13::new_with_key(&self.0);
         hasher.write(&domain.to_be_bytes());
@@ -237,7 +239,8 @@ impl TupleKey {
         hasher.finish()
     }
 
-    /// The digest of a tuple within `domain`. Equal tuples have equal digests.
+    /// Hashes a tuple of normalised values, with `domain` for domain separation. Tuples that compare equal have equal
+    /// digests.
     pub fn digest(&self, domain: u64, tuple: &[u8]) -> u64 {
         if Values::new(tuple).any(|key_value| matches!(key_value, KeyValue::Text(_, true))) {
             let mut folded = Vec::new();

@@ -1,4 +1,5 @@
-//! Matches the class and column names in rules, which may be short names or `*` patterns, against a source's names.
+//! Matches the class and column names in rules, which may be `*` patterns or short names (without a schema), against a
+//! source's names.
 //!
 //! A short name that matches several classes is ambiguous and resolves to none.
 

@@ -26,7 +26,8 @@ use super::types::{TypeMap, TypeTarget};
 pub struct SetId(pub(super) u32);
 
 impl SetId {
-    /// A number unique to this set, for domain separation in tuple digests.
+    /// A number unique to this `TargetSet`. It is hashed together with column values, so that equal values in different
+    /// sets get different digests.
     pub const fn domain(self) -> u64 {
         self.0 as u64
     }
@@ -41,15 +42,16 @@ impl SetId {
 pub struct TargetSet {
     /// The index of the class.
     pub class: usize,
-    /// The columns, in tuple order.
+    /// The referenced columns, in the order in which their values are encoded for comparison.
     pub columns: Vec<ColumnId>,
     /// Whether the columns are the class's key, in key order.
     pub is_key: bool,
-    /// Whether the set holds the keys of all classes whose key is a single text column. `class` is the first of them.
+    /// Whether this target set combines the keys of all classes whose key is a single text column. If so, `class` is
+    /// the first of those classes.
     pub spans_classes: bool,
 }
 
-/// A column that the plan reads.
+/// A column whose cell a `ClassPlan` extracts from each record.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Slot {
     pub(super) column: ColumnId,
@@ -60,24 +62,25 @@ pub(super) struct Slot {
 /// How a reference's target is determined.
 #[derive(Clone, Debug)]
 pub(super) enum Resolution {
-    /// The target is always in the same set.
+    /// The reference always points to the same class and columns: this `TargetSet`.
     Set(SetId),
     /// The target class is unavailable, so the reference can't be checked.
     Elsewhere,
-    /// The first slot holds the target's type, and the second its key.
+    /// The reference has two columns: the first holds the target's type, and the second the target's key.
     Generic(Arc<TypeMap>),
-    /// A document holds `type:id` strings.
+    /// The values at this path in a JSON document or array are `type:id` strings.
     Typed(DocumentPath, Arc<TypeMap>),
-    /// A document holds keys.
+    /// The values at this path in a JSON document or array are keys of records in this `TargetSet`.
     Keys(DocumentPath, SetId),
-    /// Members of objects in a document hold keys.
+    /// The path selects JSON objects whose members hold record keys. The map gives the target class for each member
+    /// name.
     Fields(DocumentPath, BTreeMap<String, TypeTarget>),
 }
 
 /// A reference of a class.
 #[derive(Clone, Debug)]
 pub struct PlannedReference {
-    /// The name of the constraint, or the name that the rule gives.
+    /// The name of the foreign key constraint, or the name that a profile's rule gives the reference.
     pub name: String,
     /// How the reference is defined.
     pub kind: Kind,
@@ -92,41 +95,45 @@ pub struct PlannedReference {
     pub(super) none: Option<Vec<u8>>,
     /// The reference applies only to records that meet this condition.
     pub(super) when: Condition,
-    /// The conditions of earlier rules for the same columns, which take precedence.
+    /// The conditions of earlier rules for the same columns. Those rules take precedence, so this reference does not
+    /// apply to a record that meets any of these conditions.
     pub(super) unless: Vec<Condition>,
 }
 
-/// Slots, and the tuple that they must hold. A condition without slots is always met.
+/// Requires certain columns of a record to hold `values`. `slots` gives the columns as indexes into the record's
+/// extracted cells. A condition without columns is always met.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Condition {
     pub(super) slots: Vec<usize>,
     pub(super) values: Vec<u8>,
 }
 
-/// The slots that identify an edge, and the slots that must not be empty.
+/// The columns of an `EdgeRule`, as indexes into a record's extracted cells. Records with equal values in `same` are
+/// duplicates, and the columns in `filled` must not be empty.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PlannedEdge {
     pub(super) same: Vec<usize>,
     pub(super) filled: Vec<usize>,
 }
 
-/// The slots of an end record: `by` refers to the record that needs ends, and `end` identifies the end.
+/// The columns of a record that is an endpoint of another record, such as one end of a cable. `by` refers to the cable,
+/// and `end` identifies which end this is. Both are indexes into the record's extracted cells.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PlannedEnd {
-    /// The index of the rule.
+    /// The index of the `EndsRule` in the profile.
     pub rule: usize,
     pub(super) by: usize,
     pub(super) end: usize,
 }
 
-/// How many ends the records of a class need.
+/// The number of endpoints that each record of a class must have, such as two for a cable.
 #[derive(Clone, Copy, Debug)]
 pub struct NeededEnds {
-    /// The index of the rule.
+    /// The index of the `EndsRule` in the profile.
     pub rule: usize,
-    /// The minimum number of distinct ends.
+    /// The minimum number of distinct endpoints per record.
     pub least: u32,
-    /// The set that the ends refer to: the class's key.
+    /// The `TargetSet` for the class's key, which the endpoint records refer to.
     pub set: SetId,
 }
 
@@ -148,7 +155,8 @@ pub struct ClassPlan {
     pub(super) undashed_sets: Arc<[SetId]>,
 }
 
-/// The relevant cells of a record, indexed by slot. The vector is reused across records.
+/// The cells that a `ClassPlan` has extracted from one record. A *slot* is an index into this vector. The vector is
+/// reused across records.
 pub type Slots<'r> = Vec<Option<Cell<'r>>>;
 
 impl ClassPlan {
@@ -183,17 +191,17 @@ impl ClassPlan {
         &self.references
     }
 
-    /// Whether the plan reads no column of the class.
+    /// Whether no column needs to be read from the class's records to check references.
     pub fn is_idle(&self) -> bool {
         self.slots.is_empty()
     }
 
-    /// Whether records of the class are edges, or need ends.
+    /// Whether the class's records link other records (`EdgeRule`), or need a minimum number of endpoints (`EndsRule`).
     pub fn has_shape(&self) -> bool {
         self.edge.is_some() || !self.needs.is_empty()
     }
 
-    /// How many columns are tracked.
+    /// The number of columns registered with `GraphBuilder::track`, whose maximum values the caller computes.
     pub fn tracked(&self) -> usize {
         self.tracked.len()
     }
@@ -213,8 +221,8 @@ impl ClassPlan {
         Ok(())
     }
 
-    /// Appends the normalised values of the given slots. Returns false and leaves `out` unchanged if one of the cells
-    /// is NULL or stored in a blob.
+    /// Appends the normalised values of the cells in `slots` at the indexes `of`. Returns false and leaves `out`
+    /// unchanged if one of the cells is NULL or stored in a blob.
     pub(super) fn put_tuple(&self, of: &[usize], slots: &Slots<'_>, out: &mut Vec<u8>) -> Result<bool, Malformed> {
         let start = out.len();
         for at in of {
@@ -231,13 +239,15 @@ impl ClassPlan {
         Ok(true)
     }
 
-    /// Appends the record's values in one of this class's target sets. Returns false if a value is missing.
+    /// Appends the record's values in the columns of `set`, which must be a `TargetSet` of this class. Returns false if
+    /// a value is missing.
     pub fn put_set(&self, set: SetId, slots: &Slots<'_>, out: &mut Vec<u8>) -> Result<bool, Malformed> {
         let of = self.sets.iter().find(|(known, _)| *known == set);
         of.map_or(Ok(false), |(_, of)| self.put_tuple(of, slots, out))
     }
 
-    /// Returns a column's slot, creating it if necessary; `None` if the class lacks the column.
+    /// Registers a column for extraction from records, if necessary, and returns its index in `Slots`. Returns `None`
+    /// if the class lacks the column.
     pub(super) fn slot(&mut self, id: ColumnId) -> Option<usize> {
         if let Some(at) = self.slots.iter().position(|slot| slot.column == id) {
             return Some(at);
@@ -276,7 +286,8 @@ impl ReferenceGraph {
         self.plans.get(*self.by_name.get(class)?)
     }
 
-    /// The index of a class, and the index of a column among that class's tracked columns.
+    /// Locates a column registered with `GraphBuilder::track`. Returns the index of its class, and the column's index
+    /// among the tracked columns of that class.
     pub fn tracked(&self, class: &str, column: &str) -> Option<(usize, usize)> {
         let at = *self.by_name.get(class)?;
         let plan = self.plans.get(at)?;

@@ -1,6 +1,7 @@
-//! Loads the metadata records needed to resolve references: the type registry and custom field definitions.
+//! Loads the metadata records needed to resolve references: the application's type registry, such as
+//! `django_content_type`, and its custom field definitions.
 //!
-//! Incomplete records are not errors: a type without a name has no target.
+//! Incomplete records are not errors: a type without a name just maps to no class.
 
 use crate::codec::Malformed;
 use crate::record::{Cells, ClassSchema, ColumnId};
@@ -9,7 +10,7 @@ use super::key_value::{ValueNormaliser, tuple_text};
 use super::rules::{FieldsRule, RuleError, TypeRegistryRule};
 use super::types::Template;
 
-/// A column that is read from metadata records.
+/// A column of the application's type registry or of its custom field definitions.
 #[derive(Clone, Copy, Debug)]
 struct MetadataColumn {
     column: ColumnId,
@@ -35,19 +36,22 @@ impl MetadataColumn {
     }
 }
 
-/// The entries of the type registry that have been read so far.
+/// The records read so far from the application's type registry: the table that lists its record types, such as
+/// `django_content_type`.
 #[derive(Clone, Debug)]
 pub(super) struct Registry {
     pub(super) class: usize,
     key: MetadataColumn,
     placeholders: Vec<MetadataColumn>,
     template: Template,
-    /// For each type: its normalised key, its naming columns joined by dots, and the resulting class name.
+    /// For each type: its normalised key, the dot-joined values of the columns in the class name template, and the
+    /// resulting class name.
     pub(super) types: Vec<(Vec<u8>, String, String)>,
 }
 
 impl Registry {
-    /// Creates the registry for a class; `None` if the class lacks the required columns.
+    /// Creates an empty type registry, to be filled from the records of `class`. Returns `None` if the class lacks the
+    /// columns that `rule` names.
     pub(super) fn new(rule: &TypeRegistryRule, class: usize, schema: &ClassSchema) -> Result<Option<Self>, RuleError> {
         let template = Template::parse(&rule.name)?;
         let placeholders: Option<Vec<MetadataColumn>> =
@@ -76,7 +80,7 @@ pub(super) struct FieldDefinitions {
     kind: MetadataColumn,
     r#type: MetadataColumn,
     kinds: Vec<String>,
-    /// Each field's name, and the type that it refers to.
+    /// For each custom field: its name, and the type of the records that it refers to.
     pub(super) fields: Vec<(String, Vec<u8>)>,
 }
 

@@ -45,7 +45,7 @@ impl ReferenceGraph {
         Ok(found)
     }
 
-    /// The record that a tuple of a target set identifies.
+    /// Builds the `Target` for the record that has `values` in the columns of `set`.
     fn target(&self, set: SetId, values: &[u8]) -> Result<Target, Malformed> {
         let (Some(set), none) = (self.set(set), Malformed::new("set of targets")) else {
             return Err(Malformed::new("set of targets"));
@@ -64,7 +64,7 @@ impl ReferenceGraph {
     }
 }
 
-/// The values as cells of the target's class.
+/// Converts a reference's normalised values into cells, encoded as the referenced class would store them.
 fn tuple_of(plan: &ClassPlan, set: &TargetSet, values: &[u8]) -> Tuple {
     let key_values = set.columns.iter().zip(Values::new(values)).collect::<Vec<_>>();
     Tuple { columns: set.columns.clone(), cells: put_cells(&plan.schema, &key_values) }

@@ -1,4 +1,5 @@
-//! Resolved references: each has a name, and a target as far as the record alone determines it.
+//! The result of resolving a record's references. Each target is computed from the referring record alone, and may not
+//! exist.
 
 use crate::record::ColumnId;
 
@@ -24,7 +25,7 @@ pub struct RecordName {
     pub key: Vec<u8>,
 }
 
-/// The values that a target has in some of its columns.
+/// The values by which a referenced record is identified, and the columns that hold them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tuple {
     /// The columns, in the order of the reference.
@@ -43,24 +44,24 @@ pub enum Target {
     Unique {
         /// The class.
         class: String,
-        /// The values.
+        /// The unique columns, and the referenced record's values in them.
         values: Tuple,
     },
     /// The record with this encoded key, in any class that has a text key.
     AnyClass(Vec<u8>),
-    /// A class that is not among the schemas.
+    /// The reference points to a class for which the graph has no schema.
     NoClass {
         /// The class name if it is known, otherwise the type as the record stores it.
         named: String,
     },
-    /// A type without an id, or an id without a type.
+    /// A reference by type and id is incomplete: only one of the two values is set.
     Half,
 }
 
 /// One reference of a record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Resolved {
-    /// The name of the constraint, or the name that the rule gives.
+    /// The name of the foreign key constraint, or the name that a profile's rule gives the reference.
     pub name: String,
     /// How the reference is defined.
     pub kind: Kind,

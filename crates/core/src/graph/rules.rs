@@ -55,7 +55,7 @@ pub const ANY_CLASS: &str = "*";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReferenceRules {
-    /// The registry of types.
+    /// The table in which the application lists its record types, such as `django_content_type`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub types: Option<TypeRegistryRule>,
     /// References by type and id.
@@ -70,7 +70,7 @@ pub struct ReferenceRules {
     /// Records that are owned by other records and are meaningless without them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub owners: Vec<OwnerRule>,
-    /// Classes whose records are edges.
+    /// Classes whose records are edges: links between other records.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<EdgeRule>,
     /// Classes whose records need a minimum number of ends, as a cable needs two. The ends are records of another
@@ -92,24 +92,27 @@ impl ReferenceRules {
     }
 }
 
-/// The class whose records name the types of generic references.
+/// Describes an application's type registry, such as `django_content_type`. Its records list the types that a generic
+/// reference (a type column and an id column) can point to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TypeRegistryRule {
-    /// The class. Empty if type columns hold names instead of keys; see [`GenericRule::names`].
+    /// The class that holds the type registry. Empty if references store type names instead of registry keys; see
+    /// [`GenericRule::names`].
     pub class: String,
-    /// The column whose values are stored in type columns.
+    /// The type registry's key column. A reference by type and id stores this key in its type column.
     pub key: String,
     /// The template for a type's class name, with registry columns in braces.
     pub name: String,
-    /// Class names that don't follow the template, keyed by the values of the columns in `name`, joined by dots. An
-    /// empty class name means that references to the type are not checked.
+    /// Class names for types that don't follow the `name` template. Each key is a type's values for the template's
+    /// columns, joined by dots, such as `users.user`. An empty class name means that references to the type are not
+    /// checked.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub overrides: BTreeMap<String, String>,
 }
 
 impl TypeRegistryRule {
-    /// The columns that name a type; empty if the template is invalid.
+    /// The columns that appear in the class name template; empty if the template is invalid.
     pub fn naming_columns(&self) -> Vec<String> {
         Template::parse(&self.name).map(|name| name.placeholders().map(str::to_owned).collect()).unwrap_or_default()
     }
@@ -128,8 +131,8 @@ pub struct GenericRule {
     /// The name of the reference. Defaults to the column names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// For type columns that hold names instead of registry keys: the template for the class name, with `{}` for the
-    /// stored name. The registry's `overrides` apply.
+    /// Set if the type column holds type names instead of keys of the type registry. This is the template for the
+    /// target's class name, with `{}` for the stored type name. The type registry's `overrides` still apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub names: Option<String>,
     /// The id that means that there is no target.
@@ -166,13 +169,13 @@ pub struct EmbeddedRule {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Holds {
-    /// A `type:id` string, whose type is a key of the registry.
+    /// A `type:id` string, in which `type` is a key of the application's type registry (see `TypeRegistryRule`).
     Typed,
     /// The key of a record of this class, or of [`ANY_CLASS`].
     Key(String),
-    /// An object whose members are described by records of another class.
+    /// A JSON object whose members are custom fields. Records of another class define those fields.
     Fields(FieldsRule),
-    /// A value of a column, which need not be unique.
+    /// A value that refers to a given column of a class. That column need not be unique.
     Value(ValueRule),
 }
 
@@ -180,25 +183,25 @@ pub enum Holds {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ValueRule {
-    /// The class.
+    /// The referenced class.
     pub class: String,
-    /// Its column.
+    /// The referenced column.
     pub column: String,
 }
 
-/// A class whose records describe the members of objects: custom fields.
+/// A class whose records define custom fields. The fields' values are stored elsewhere, as members of JSON objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct FieldsRule {
-    /// The class.
+    /// The class that holds the custom field definitions.
     pub class: String,
-    /// The column that holds a member's name.
+    /// The column that holds a custom field's name.
     pub name: String,
-    /// The column that holds a member's kind.
+    /// The column that holds a custom field's kind, such as `object`.
     pub kind: String,
-    /// The kinds whose values are a key or a list of keys.
+    /// The kinds of custom field that are references: their value is a record key or a list of keys.
     pub kinds: Vec<String>,
-    /// The column that holds the type of the referenced records, as a key of the registry.
+    /// The column that holds the type of the referenced records, as a key of the application's type registry.
     pub r#type: String,
 }
 
@@ -232,14 +235,14 @@ pub struct ConventionalRule {
 pub struct OwnerRule {
     /// The class, or a pattern of classes.
     pub class: String,
-    /// A column of the reference to the owner.
+    /// The column that refers to the owning record, or one of the columns if the reference has several.
     pub by: String,
     /// Whether every record must have an owner. If so, a record whose column is empty is also an orphan.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub required: bool,
 }
 
-/// A class whose records are edges between others.
+/// A class whose records are edges: links between other records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct EdgeRule {
@@ -254,19 +257,20 @@ pub struct EdgeRule {
     pub filled: Vec<String>,
 }
 
-/// A class whose records have their ends in another class, such as cables.
+/// Requires each record of a class to have a minimum number of endpoints, as a cable needs two. The endpoints are
+/// records of another class.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct EndsRule {
-    /// The class that needs ends.
+    /// The class whose records need endpoints, such as cables.
     pub class: String,
-    /// The class of the ends.
+    /// The class that holds the endpoints, such as cable terminations.
     pub of: String,
-    /// The column of `of` that refers to the record.
+    /// The column by which an endpoint (a record of `of`) refers to its record in `class`.
     pub by: String,
-    /// The column of `of` that distinguishes the ends.
+    /// The column of the endpoint class (`of`) that identifies which end a record is, such as side A or B of a cable.
     pub end: String,
-    /// The minimum number of distinct ends.
+    /// The minimum number of distinct endpoints that each record of `class` must have.
     pub least: u32,
 }
 
@@ -285,13 +289,14 @@ pub enum RuleError {
         /// The template.
         template: String,
     },
-    /// A pattern has more than one star where one is allowed, or the target has one and the column has none.
+    /// A column or target pattern has more than one `*`, or the target pattern has a `*` and the column pattern has
+    /// none.
     #[error("{pattern} can't be followed: column and target of a conventional reference may have one star each")]
     Stars {
         /// The pattern.
         pattern: String,
     },
-    /// A rule needs the registry of types, and there is none.
+    /// A rule needs the type registry, but the profile has no `[references.types]` section.
     #[error("the rule for {class} needs [references.types]")]
     NoRegistry {
         /// The rule's class.

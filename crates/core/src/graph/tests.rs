@@ -383,7 +383,7 @@ fn a_record_is_referred_to_by_declared_keys_and_by_type_and_id() {
         [expected("port", "device_fk", true), expected("log", "device_fk", true), expected("tag", &name, true)]
     );
 
-    // The values equal those that a referring record holds.
+    // The column values that `incoming` computes equal the cells of an actual referring record.
     let all = graph(&schemas, &rules, &[]).incoming("device", &record(&device, &["7", "core"])).unwrap();
     let tagged = all.iter().find(|found| found.class == "tag").unwrap();
     let held: Vec<_> = crate::record::Cells::new(&tagged.values.cells).map(Result::unwrap).collect();

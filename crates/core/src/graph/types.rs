@@ -1,6 +1,6 @@
-//! Maps the types of generic references to classes.
+//! Resolves the type in a generic reference (a type column and an id column) to a class.
 //!
-//! Defines the class name template, and the map from a type, as a record stores it, to its target.
+//! Defines the template for class names, and the map from a stored type value to the class that it denotes.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use super::names::short;
 use super::plan::SetId;
 use super::rules::RuleError;
 
-/// The target of a type.
+/// The class that the type value of a reference denotes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum TypeTarget {
-    /// The target set for the key of a class.
+    /// A class whose records can be checked, given as the `TargetSet` for its key.
     Set(SetId),
     /// A class that exists but can't be checked, or that the rules exclude from checking.
     Elsewhere,
@@ -20,7 +20,7 @@ pub(super) enum TypeTarget {
     NoClass(String),
 }
 
-/// Maps the normalised value of a type column to its target.
+/// Maps the normalised value of a reference's type column to the class that the value denotes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TypeMap {
     leads: BTreeMap<Vec<u8>, TypeTarget>,
@@ -31,26 +31,26 @@ impl TypeMap {
         self.leads.insert(key_value, lead);
     }
 
-    /// The target for a type column's normalised value; `None` if the type is unknown.
+    /// The class that a type column's normalised value denotes; `None` if the type is unknown.
     pub(super) fn get(&self, key_value: &[u8]) -> Option<&TypeTarget> {
         self.leads.get(key_value)
     }
 
-    /// The target for a type given as text.
+    /// Like `get`, for a type value given as text.
     pub(super) fn of_text(&self, text: &str) -> Option<&TypeTarget> {
         let mut key_value = Vec::new();
         put_text(&mut key_value, text.as_bytes());
         self.get(&key_value)
     }
 
-    /// The normalised type values whose target is `set`.
+    /// The normalised type column values that make a reference point into `set`.
     pub(super) fn types_of(&self, set: SetId) -> impl Iterator<Item = &[u8]> {
         let leads = move |lead: &TypeTarget| *lead == TypeTarget::Set(set);
         self.leads.iter().filter(move |(_, lead)| leads(lead)).map(|(key_value, _)| key_value.as_slice())
     }
 }
 
-/// A name with placeholders.
+/// A class name with placeholders, such as `{app_label}_{model}`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Template {
     parts: Vec<(String, String)>,
@@ -86,7 +86,8 @@ impl Template {
         name + &self.end
     }
 
-    /// The value for which a template with one placeholder yields the class name, with or without its schema.
+    /// The inverse of `fill`, for a template with one placeholder: returns the value that produces the name `class`,
+    /// with or without its schema.
     pub(super) fn value_of<'c>(&self, class: &'c str) -> Option<&'c str> {
         let [(before, _)] = self.parts.as_slice() else { return None };
         let of = |name: &'c str| name.strip_prefix(before.as_str())?.strip_suffix(self.end.as_str());

@@ -9,8 +9,8 @@ use crate::time::WallTime;
 
 const SECOND_US: i64 = 1_000_000;
 
-/// The range of instants that a time entered by a user covers: a whole day for a date, one second for a time, less for
-/// a fraction.
+/// A time that a user entered, as a range of instants. A date covers a whole day, a time of day covers one second, and
+/// a time with fractional seconds covers less.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
     /// The first instant.
@@ -39,7 +39,7 @@ pub enum BadTime {
     /// None of the accepted forms.
     #[error("write a time as 2026-12-25 18:30 UTC, 2026-12-25T18:30+01:00, 2026-12-25, yesterday, 2:00 or 3 hours ago")]
     Form,
-    /// A zone that is not in the database.
+    /// The time zone is not in the time zone database.
     #[error("{0} is not a known time zone; write UTC, an offset such as +01:00, or a name such as Europe/Berlin")]
     Zone(String),
 }
@@ -107,7 +107,7 @@ fn resolve(day: Option<Day>, clock: &str, now: &Zoned) -> Option<Moment> {
     Some(Moment { is_day: true, ..Moment::at(first, next.as_microsecond() - first.as_microsecond()) })
 }
 
-/// The value of the last digit of the seconds, in microseconds.
+/// The precision of a typed time in microseconds: one second, divided by ten for each fractional digit.
 fn precision_us(text: &str) -> i64 {
     let fraction = text.split_once('.').map_or("", |(_, fraction)| fraction);
     fraction.bytes().take_while(u8::is_ascii_digit).take(6).fold(SECOND_US, |length, _| length / 10)
@@ -129,7 +129,7 @@ fn parse_zone(text: &str, zones: &TimeZoneDatabase) -> Result<TimeZone, BadTime>
 mod tests {
     use super::*;
 
-    /// The first and last instant of a text that is parsed at 10:00 in UTC+1.
+    /// Parses `text` as if it were now 10:00 in UTC+1, and formats the first and last instant of the result.
     fn parsed(text: &str) -> Result<String, BadTime> {
         let now = "2026-12-26T09:00Z".parse::<Timestamp>().unwrap().to_zoned(TimeZone::fixed(Offset::constant(1)));
         let short = |time: WallTime| time.to_string().replace("2026-12-", "").replace("+00:00", "");

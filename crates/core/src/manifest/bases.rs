@@ -1,9 +1,10 @@
-//! Chooses the base of the next manifest, so that its size is proportional to the change and it depends on few other
-//! manifests.
+//! Chooses the base of the next manifest: the earlier manifest against which its body is delta-compressed. The goal is
+//! a manifest whose size is proportional to the change, and which depends on few other manifests.
 //!
-//! The writer keeps a stack: a self-contained manifest at the bottom, and above it deltas against the entry below. A
-//! new body is compressed against the top, and pushed only once that delta is no longer small. When the stack is full,
-//! a backup that has changes replaces the upper entries with one delta that covers them all.
+//! The writer keeps a stack of possible bases. The bottom entry is a self-contained manifest, and each other entry is a
+//! delta against the entry below. A new body is compressed against the top entry, and is pushed only if the resulting
+//! delta is not small. When the stack is full, a backup that has changes replaces the upper entries with one delta that
+//! covers them all.
 
 use super::ManifestError;
 use super::delta::{BASES_MAX, compress, decompress};
@@ -11,16 +12,18 @@ use super::head::ManifestHead;
 use crate::codec::{Malformed, Reader, put_bytes, put_varint};
 use crate::id::{HeadHash, SnapshotRoot};
 
-/// A manifest is self-contained if its class list and compressed body together have at most this size. A delta would
-/// not be worth the dependency on another manifest.
+/// A manifest is written in full, not as a delta, if its class list and compressed body together have at most this
+/// size. A delta would not be worth the dependency on another manifest.
 const SELF_CONTAINED_BYTES: usize = 1_500;
-/// A delta of up to this size is not pushed onto the stack, so the next delta repeats its changes.
+/// A delta manifest whose compressed body has at most this size does not become the base for later manifests. The next
+/// delta uses the same base, and so repeats these changes.
 const SMALL_DELTA_BYTES: usize = 768;
 
-/// The manifests that can be the base of a source's next manifest. This type holds their bodies unencrypted.
+/// The earlier manifests against which a source's next manifest can be delta-compressed. This type holds their bodies
+/// unencrypted.
 #[derive(Clone, Default)]
 pub struct ManifestBases {
-    /// The source's newest manifest.
+    /// The head hash and snapshot root of the source's newest manifest.
     newest: Option<(HeadHash, SnapshotRoot)>,
     stack: Vec<Base>,
 }
@@ -29,22 +32,22 @@ pub struct ManifestBases {
 struct Base {
     sequence: u64,
     hash: HeadHash,
-    /// The body as it was before encryption.
+    /// The manifest's body, compressed but not encrypted.
     compressed: Vec<u8>,
 }
 
-/// A body that is to be stored.
+/// The body of the manifest being written, and the inputs for choosing its delta base.
 pub(super) struct NextBody<'a> {
     pub(super) json: &'a [u8],
-    /// The preceding head, unless this snapshot starts a chain.
+    /// The hash of the preceding manifest's head, unless this snapshot starts a chain.
     pub(super) continues: Option<HeadHash>,
     pub(super) root: SnapshotRoot,
-    /// The size of the class list in a self-contained head.
+    /// The size that the head's class list would have if the manifest were not written as a delta.
     pub(super) class_list_bytes: usize,
 }
 
 impl ManifestBases {
-    /// The bytes that [`Self::decode`] reads.
+    /// Serialises the base manifests in the format that [`Self::decode`] reads.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = self.newest.map(|(hash, root)| [hash.0, root.0].concat()).unwrap_or_default();
         for base in &self.stack {
@@ -71,7 +74,8 @@ impl ManifestBases {
         Ok(Self { newest, stack })
     }
 
-    /// Compresses a body, and leaves on the stack only the manifests that the result needs.
+    /// Compresses a manifest's body, as a delta if that is worthwhile. Afterwards, the stack of base manifests holds
+    /// only those that the result depends on.
     pub(super) fn compress(&mut self, next: &NextBody<'_>) -> Result<Vec<u8>, ManifestError> {
         let full = compress(next.json, None)?;
         let full_bytes = full.len() + next.class_list_bytes;
@@ -86,7 +90,8 @@ impl ManifestBases {
         let mut is_merging = false;
         while let Some((base, body)) = self.stack.last().zip(bodies.pop()) {
             let delta = compress(next.json, Some(body.as_slice()))?;
-            // The last stack entry is reserved, so that only a backup with changes pays for a merge.
+            // Reserve the last place on the stack for backups without changes. Then only a backup with changes has to
+            // write the larger delta that merges several stack entries.
             let has_space = self.stack.len() + 1 < BASES_MAX;
             let is_accepted = if is_merging {
                 has_space && delta.len() < base.compressed.len()
@@ -104,7 +109,8 @@ impl ManifestBases {
         Ok(full)
     }
 
-    /// The sequence numbers on the stack, and the head hash of the top entry; `None` if the stack is empty.
+    /// The sequence numbers of the base manifests on the stack, and the head hash of the newest base; `None` if there
+    /// are no bases.
     pub(super) fn references(&self) -> Option<(Vec<u64>, HeadHash)> {
         Some((self.stack.iter().map(|base| base.sequence).collect(), self.stack.last()?.hash))
     }

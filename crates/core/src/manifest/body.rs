@@ -13,7 +13,7 @@ use crate::time::WallTime;
 /// The version that this module writes and reads.
 pub(super) const VERSION: u32 = 1;
 
-/// All of a snapshot's metadata that is not opaque.
+/// The encrypted part of a manifest: the snapshot's readable metadata, such as names and per-class counts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManifestBody {
     /// The source's name in its room.
@@ -29,7 +29,7 @@ pub struct ManifestBody {
     pub profile: Option<String>,
     /// Versions of application, migrations and plugins by name.
     pub application_versions: BTreeMap<String, String>,
-    /// The system's integrations with other systems.
+    /// The application's integrations with other systems, such as webhooks, at the snapshot time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub integrations: Vec<IntegrationState>,
     /// Settings of the engine and of the database, by name.
@@ -45,7 +45,8 @@ pub struct ManifestBody {
     pub classes: Vec<ClassEntry>,
     /// The blob that holds the schemas of all classes, as JSON.
     pub schemas: BlobId,
-    /// Blobs for a native restore of the source, and other content that is stored verbatim.
+    /// Blobs that are needed to restore the source with its database engine's own mechanisms, and other content that is
+    /// stored verbatim.
     pub blobs: Vec<BlobEntry>,
     /// Findings to report to the user.
     pub findings: Vec<Finding>,
@@ -102,7 +103,7 @@ pub struct IntegrationState {
 /// One class of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClassEntry {
-    /// The opaque id that the head uses.
+    /// The opaque id under which the manifest's head lists the class.
     pub id: ClassId,
     /// The class's name in the source.
     pub name: String,
@@ -110,7 +111,7 @@ pub struct ClassEntry {
     pub records: u64,
     /// The record count that the source reported, if any.
     pub expected: Option<u64>,
-    /// The root of its records.
+    /// The root digest of the class's records.
     pub root: ClassRoot,
     /// The target number of records per leaf.
     pub leaf_records_target: u32,
@@ -118,9 +119,9 @@ pub struct ClassEntry {
     pub node_children_target: u32,
     /// The digest of the schema.
     pub schema_digest: SchemaDigest,
-    /// The top of its tree; `None` if it has no records.
+    /// The top node or leaf of the class's Merkle tree; `None` if the class has no records.
     pub top: Option<NodeRef>,
-    /// Whether it was captured.
+    /// Whether the snapshot contains the class's records.
     pub captured: bool,
     /// Why the class was not captured, or only in part.
     pub reason: Option<String>,
@@ -152,15 +153,15 @@ pub struct BlobEntry {
 /// The clocks of the source's host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReadings {
-    /// The wall clock when the snapshot's view was taken.
+    /// The wall clock time at which the snapshot's consistent view of the source was taken.
     pub wall: Option<WallTime>,
-    /// The monotonic clock at the same moment, in nanoseconds.
+    /// The monotonic clock when the snapshot's consistent view was taken, in nanoseconds.
     pub monotonic_ns: Option<u64>,
-    /// The boot that the monotonic clock belongs to.
+    /// The host's boot id. Monotonic clock readings are comparable only within one boot.
     pub boot_id: Option<String>,
     /// Measured offset to true time, in microseconds.
     pub offset_us: Option<i64>,
-    /// Its error bound, in microseconds.
+    /// The error bound of `offset_us`, in microseconds.
     pub error_us: Option<u64>,
     /// The time of the last commit that the snapshot includes, by the source's clock.
     pub commit: Option<WallTime>,
@@ -197,7 +198,7 @@ pub(super) struct Versioned<'a> {
     pub(super) body: &'a ManifestBody,
 }
 
-/// The field that is parsed before the rest of a body.
+/// Only the version of a manifest's body, which is parsed and checked before the other fields.
 #[derive(Deserialize)]
 pub(super) struct Envelope {
     pub(super) version: u32,

@@ -1,4 +1,5 @@
-//! The encoding of delta manifests (version 2): the head's reference to its bases, and the body's compression.
+//! The encoding of delta manifests (version 2): the head's reference to the earlier manifests that it depends on (its
+//! bases), and the body's compression.
 //!
 //! ```text
 //!   in place of the class list   varint(classes)  tags (2)  class set (16)  varint(n)  n × varint(sequence)  base hash (32)
@@ -20,9 +21,10 @@ use crate::merkle::labelled_hash;
 
 /// The maximum number of earlier manifests that one body may depend on.
 pub(super) const BASES_MAX: usize = 8;
-/// A body is written once and seldom read, so a slower compression level is acceptable.
+/// The zstd level for manifest bodies. A body is written once and seldom read, so a slower level is acceptable.
 const LEVEL: i32 = 9;
-/// Covers a base and a body of the largest size. zstd reduces it to what the input needs.
+/// The base-2 logarithm of the zstd window. The window holds a manifest body and its delta base, both of the maximum
+/// size. zstd shrinks the window to what the input needs.
 const WINDOW_LOG: u32 = 27;
 const WHAT: &str = "body";
 
@@ -32,11 +34,12 @@ pub struct DeltaHead {
     pub(super) class_count: u64,
     /// The union of the classes' tags.
     pub(super) tags: super::ClassTags,
-    /// The result of [`class_set`].
+    /// The digest of the snapshot's class ids; see [`class_set`].
     pub(super) class_set: [u8; 16],
-    /// The bases' sequence numbers, ascending. The first is self-contained, and each is the base of the next.
+    /// The ascending sequence numbers of the manifests that this delta depends on. The first manifest is
+    /// self-contained, and each later one is a delta against the one before.
     pub(super) bases: Vec<u64>,
-    /// The head hash of the last base.
+    /// The head hash of the last manifest in `bases`, against which this body is compressed.
     pub(super) base_hash: HeadHash,
 }
 
@@ -59,7 +62,8 @@ impl DeltaHead {
         Ok(Self { class_count, tags, class_set, bases, base_hash: HeadHash(reader.array()?) })
     }
 
-    /// Whether there are bases, and they ascend from 1 to below `sequence`.
+    /// Whether the list of base manifests is valid for manifest number `sequence`: non-empty, strictly ascending, and
+    /// within `1..sequence`.
     pub(super) fn precedes(&self, sequence: u64) -> bool {
         !self.bases.is_empty()
             && self.bases.is_sorted_by(|a, b| a < b)
@@ -73,7 +77,8 @@ pub(super) fn class_set(profile: CipherSuite, classes: &BTreeSet<ClassId>) -> [u
     labelled_hash(profile, "manifest classes", &ids).first_chunk().copied().unwrap_or_default()
 }
 
-/// Compresses a body's JSON, against that of its base if it has one.
+/// Compresses a manifest body's JSON. If `base` holds an earlier manifest's JSON, the result is a delta against that
+/// JSON.
 pub(super) fn compress(json: &[u8], base: Option<&[u8]>) -> Result<Vec<u8>, ManifestError> {
     let Some(base) = base else {
         return Compressor::new().and_then(|mut it| it.envelope(json, LEVEL)).map_err(ManifestError::Compression);

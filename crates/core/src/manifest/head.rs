@@ -47,7 +47,8 @@ const FLAG_RESTART: u8 = 2;
 const FLAG_INTERVAL: u8 = 4;
 const WHAT: &str = "head";
 
-/// The fixed set of class tags that policies can see.
+/// A bit set of predefined tags that describe a class, such as its tier. The tags are in the manifest's unencrypted
+/// head, so policies can use them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClassTags(u16);
@@ -59,7 +60,7 @@ impl ClassTags {
     pub const TIER_2: Self = Self(2);
     /// Restored last.
     pub const TIER_3: Self = Self(4);
-    /// History of other records.
+    /// The class stores the change history of other records.
     pub const HISTORY: Self = Self(8);
     /// Data about people.
     pub const PERSONAL: Self = Self(16);
@@ -92,20 +93,20 @@ impl ClassTags {
 pub struct ClassHead {
     /// The class.
     pub class: ClassId,
-    /// The tags that policies can see.
+    /// The class's tags. They are unencrypted, so policies can use them.
     pub tags: ClassTags,
-    /// The root of its records.
+    /// The root digest of the class's records.
     pub root: ClassRoot,
 }
 
-/// A pack as heads list it.
+/// An entry in a manifest head's list of packs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PackRef {
     /// The pack.
     pub pack: PackId,
-    /// Its size as a file.
+    /// The size of the pack file.
     pub bytes: u64,
-    /// The root over its ciphertext.
+    /// The Merkle root of the pack's ciphertext.
     pub root: MerkleRoot,
 }
 
@@ -121,7 +122,7 @@ pub struct SnapshotTotals {
 /// The fields of a manifest's head.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManifestHead {
-    /// The scope that the body is bound to.
+    /// The cipher suite, home domain, environment and allowed locations to which the encrypted body is bound.
     pub scope: Scope,
     /// The source.
     pub source: SourceId,
@@ -143,23 +144,24 @@ pub struct ManifestHead {
     pub root: SnapshotRoot,
     /// Whether everything that was selected was captured.
     pub complete: bool,
-    /// Whether the list of packs restarts, so that this head adds all required packs.
+    /// Whether `packs_added` lists all packs that the snapshot needs, instead of only the additions since the previous
+    /// manifest.
     pub restarts_packs: bool,
     /// The source host's clock when reading began.
     pub started: WallTime,
     /// The source host's clock when reading ended.
     pub finished: WallTime,
-    /// The measured time interval, if clock measurements are available.
+    /// The earliest and latest possible snapshot time, if clock measurements are available.
     pub interval: Option<Interval>,
     /// The snapshot's totals.
     pub totals: SnapshotTotals,
     /// The classes, ascending by id. Empty in a delta manifest: see [`Self::class_count`] and the body.
     pub classes: Vec<ClassHead>,
-    /// Set in a delta manifest.
+    /// For a delta manifest: the summary of its classes, and the earlier manifests that its body depends on.
     pub delta: Option<DeltaHead>,
     /// Packs that this snapshot needs and its predecessor did not, ascending by id.
     pub packs_added: Vec<PackRef>,
-    /// Packs that its predecessor needed and this one does not, ascending by id.
+    /// Packs that the previous snapshot needed and this snapshot does not, ascending by id.
     pub packs_dropped: Vec<PackId>,
 }
 
@@ -169,7 +171,8 @@ impl ManifestHead {
         HeadHash(labelled_hash(self.scope.profile, "manifest head", &self.encode()))
     }
 
-    /// The sequence numbers of all manifests that the body needs, ascending. They belong to the same chain.
+    /// The ascending sequence numbers of the earlier manifests that are needed to decompress this manifest's body. They
+    /// belong to the same chain as this manifest.
     pub fn bases(&self) -> &[u64] {
         self.delta.as_ref().map(|delta| delta.bases.as_slice()).unwrap_or_default()
     }
@@ -253,7 +256,7 @@ impl ManifestHead {
         self.packs_dropped.iter().for_each(|pack| out.extend_from_slice(&pack.0));
     }
 
-    /// Reads a head; all bytes must be used.
+    /// Decodes a manifest's head. Trailing bytes are an error.
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, ManifestError> {
         let mut reader = Reader::new(bytes, WHAT);
         let version = reader.u16()?;
@@ -329,7 +332,8 @@ impl ManifestHead {
         if head.is_ordered() { Ok(head) } else { Err(Malformed::new(WHAT)) }
     }
 
-    /// Whether classes and packs ascend, so that none is listed twice, and bases are earlier in the chain.
+    /// Whether the class and pack lists are strictly ascending by id, which rules out duplicates. For a delta manifest,
+    /// also checks that its base manifests come earlier in the chain.
     pub(super) fn is_ordered(&self) -> bool {
         self.classes.is_sorted_by(|a, b| a.class < b.class)
             && self.delta.as_ref().is_none_or(|delta| !self.restarts_packs && delta.precedes(self.sequence))
@@ -362,7 +366,8 @@ fn pack(reader: &mut Reader<'_>) -> Result<PackRef, Malformed> {
     Ok(PackRef { pack: PackId(reader.array()?), bytes: reader.varint()?, root: MerkleRoot(reader.array()?) })
 }
 
-/// A counted list whose items take at least `least` bytes each.
+/// Reads a count, then that many items. Each item takes at least `least` bytes, so a count that can't fit into the
+/// remaining input is rejected.
 fn list<T>(
     reader: &mut Reader<'_>,
     least: usize,

@@ -1,4 +1,4 @@
-//! What a manifest's body records about the journal before its snapshot.
+//! The part of a manifest's body that describes the journal entries leading up to the snapshot.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,33 +10,34 @@ use crate::time::WallTime;
 /// These blobs are not part of the snapshot root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbsorbedJournal {
-    /// The snapshot over which the interval is replayed.
+    /// The earlier snapshot on top of which the absorbed journal entries are replayed.
     pub base: SnapshotId,
-    /// That snapshot's sequence number.
+    /// The sequence number of the snapshot `base`.
     pub base_sequence: u64,
-    /// The interval's entries, in order.
+    /// The blobs that hold the absorbed journal entries, in order.
     pub parts: Vec<JournalPart>,
-    /// The corrected time of the interval's last mark. A mark is an entry that confirms that the schema was unchanged
-    /// up to that point.
+    /// The corrected time of the last mark among the absorbed journal entries. A mark is an entry that confirms that
+    /// the schema was unchanged up to that point.
     pub until: Option<WallTime>,
-    /// Why the interval does not reach this snapshot.
+    /// If the absorbed journal entries end before this snapshot's time, the reason for the gap.
     pub gap: Option<String>,
-    /// The result of replaying the interval and comparing the outcome with this snapshot.
+    /// The result of replaying the absorbed journal entries and comparing the outcome with this snapshot.
     pub check: JournalCheck,
 }
 
 impl AbsorbedJournal {
-    /// The entry of a manifest's `source_position` that holds the interval as JSON.
+    /// The key in a manifest's `source_position` under which the `AbsorbedJournal` is stored as JSON.
     pub const MANIFEST_KEY: &str = "journal";
 }
 
 impl ManifestBody {
-    /// The interval that this snapshot has absorbed. One that can't be parsed counts as missing, and so as a gap.
+    /// The description of the journal entries that this snapshot has absorbed. An unparsable description yields `None`,
+    /// and so counts as a gap in the journal.
     pub fn journal(&self) -> Option<AbsorbedJournal> {
         serde_json::from_str(self.source_position.get(AbsorbedJournal::MANIFEST_KEY)?).ok()
     }
 
-    /// Records the interval that this snapshot absorbs.
+    /// Records which journal entries this snapshot absorbs.
     pub fn set_journal(&mut self, journal: &AbsorbedJournal) -> Result<(), ManifestError> {
         let json = serde_json::to_string(journal).map_err(ManifestError::Encoding)?;
         self.source_position.insert(AbsorbedJournal::MANIFEST_KEY.to_owned(), json);
@@ -49,18 +50,20 @@ impl ManifestBody {
 pub struct JournalPart {
     /// The blob.
     pub id: BlobId,
-    /// Its length.
+    /// The blob's length.
     pub bytes: u64,
 }
 
-/// The result of replaying an interval and comparing it with the next snapshot.
+/// The result of replaying the journal on top of one snapshot and comparing the outcome with the next snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "result", content = "reason")]
 pub enum JournalCheck {
-    /// All covered classes are equal.
+    /// The replayed data equals the snapshot in all classes that the journal covers.
     Passed,
-    /// The classes could not be compared, for example because the interval ends in a gap.
+    /// The replayed data could not be compared with the snapshot, for example because the journal has a gap before the
+    /// snapshot.
     Unchecked(String),
-    /// The classes differ. The whole interval, including its segments, counts as a gap.
+    /// The replayed data differs from the snapshot. The whole journal between the two snapshots, including its segment
+    /// files, counts as a gap.
     Failed(String),
 }

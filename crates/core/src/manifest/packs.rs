@@ -1,4 +1,4 @@
-//! Computes the packs that a snapshot needs, by applying the additions and drops along the chain of heads.
+//! Computes the packs that a snapshot needs, by applying each manifest head's added and dropped packs in sequence.
 
 use std::collections::BTreeMap;
 
@@ -6,17 +6,19 @@ use super::ManifestError;
 use super::head::{ManifestHead, PackRef};
 use crate::id::PackId;
 
-/// All packs that the most recently applied head needs, including delta bases.
+/// All packs that a snapshot needs, including the packs that hold the bases of its deltas. The set describes the
+/// manifest head most recently passed to `apply`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NeededPacks(BTreeMap<PackId, PackRef>);
 
 impl NeededPacks {
-    /// The empty set, before the first head.
+    /// Creates an empty set, to which no manifest head has been applied yet.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Applies the next head of the chain. An inconsistent head returns an error and changes nothing.
+    /// Adds and drops the packs that the next manifest's head lists. If those changes are inconsistent with this set,
+    /// returns an error and changes nothing.
     pub fn apply(&mut self, head: &ManifestHead) -> Result<(), ManifestError> {
         let broken = |pack| Err(ManifestError::BrokenPackList { pack });
         let is_known = |pack: &PackId| !head.restarts_packs && self.0.contains_key(pack);

@@ -17,7 +17,7 @@ use crate::time::{Interval, WallTime};
 /// The fields of a head that the caller supplies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManifestDraft {
-    /// The scope that the body will be bound to.
+    /// The cipher suite, home domain, environment and allowed locations to which the encrypted body will be bound.
     pub scope: Scope,
     /// The source.
     pub source: SourceId,
@@ -31,13 +31,14 @@ pub struct ManifestDraft {
     pub root: SnapshotRoot,
     /// Whether everything that was selected was captured.
     pub complete: bool,
-    /// Whether the list of packs restarts.
+    /// Whether `packs_added` lists all packs that the snapshot needs, instead of only the additions since the previous
+    /// manifest.
     pub restarts_packs: bool,
     /// The source host's clock when reading began.
     pub started: WallTime,
     /// The source host's clock when reading ended.
     pub finished: WallTime,
-    /// The measured interval.
+    /// The earliest and latest possible snapshot time, if clock measurements are available.
     pub interval: Option<Interval>,
     /// The snapshot's totals.
     pub totals: SnapshotTotals,
@@ -45,19 +46,20 @@ pub struct ManifestDraft {
     pub classes: Vec<ClassHead>,
     /// Packs that this snapshot needs and its predecessor did not.
     pub packs_added: Vec<PackRef>,
-    /// Packs that its predecessor needed and this one does not.
+    /// Packs that the previous snapshot needed and this snapshot does not.
     pub packs_dropped: Vec<PackId>,
 }
 
 /// A manifest that is ready to be stored.
 pub struct SealedManifest {
-    /// The file.
+    /// The contents of the manifest file.
     pub bytes: Vec<u8>,
-    /// Its head.
+    /// The manifest's head.
     pub head: ManifestHead,
     /// The hash by which the next head refers to this one.
     pub head_hash: HeadHash,
-    /// The key that decrypts the body, for a spool on this host. It never leaves the host unwrapped.
+    /// The key that decrypts the manifest's body, so that this host can read the manifest in its spool. The key never
+    /// leaves the host unwrapped.
     pub opening_key: OpeningKey,
 }
 
@@ -85,7 +87,8 @@ pub fn snapshot_root(ids: &IdFunctions, classes: &[ClassHead], blobs: &[BlobEntr
     SnapshotRoot(ids.snapshot.digest(&message))
 }
 
-/// The context that the body and the wrapped key are bound to: label, version, scope, source, snapshot, sequence.
+/// The associated data for encrypting a manifest's body and wrapping its data key: label, version, scope, source,
+/// snapshot, sequence.
 pub(super) fn context(version: u16, scope: &Scope, source: SourceId, snapshot: SnapshotId, sequence: u64) -> Vec<u8> {
     let mut context = b"strongroom manifest v1".to_vec();
     context.extend_from_slice(&version.to_be_bytes());
@@ -108,8 +111,9 @@ impl ManifestDraft {
         self.seal_after(ManifestBases::default(), body, recipient, signing_key, entropy).map(|(sealed, _)| sealed)
     }
 
-    /// Like [`Self::seal`], but writes a delta manifest if `bases` was returned with the preceding manifest and a delta
-    /// is worthwhile. Also returns the bases for the next manifest.
+    /// Like [`Self::seal`], but writes a delta against an earlier manifest if that is worthwhile. A delta is possible
+    /// only if `bases` comes from the call that wrote the preceding manifest. Also returns the `bases` for the next
+    /// call.
     pub fn seal_after(
         self,
         mut bases: ManifestBases,

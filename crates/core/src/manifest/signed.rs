@@ -1,7 +1,7 @@
 //! A signed head on its own: the bytes of a manifest before its body.
 //!
-//! The catalogue uses this to verify a head whose body is stored elsewhere. The signature covers the same bytes as in
-//! the file, so one signature serves both. The body remains bound by its hash in the head.
+//! The coordinator's catalog uses this to verify a head whose body is stored elsewhere. The signature covers the same
+//! bytes as in the file, so a separate head needs no second signature. The body remains bound by its hash in the head.
 
 use super::head::ManifestHead;
 use super::{MAGIC, ManifestError};
@@ -9,7 +9,8 @@ use crate::codec::Reader;
 use crate::id::{HeadHash, SourceId};
 use crate::seal::{SIGNATURE_LEN, VerifyingKey};
 
-/// A head with a verified signature of its source. The caller must check its position in the chain.
+/// A manifest head whose signature was verified against its source's key. The caller must check the head's position in
+/// the chain.
 #[derive(Clone, Debug)]
 pub struct SignedHead {
     head: ManifestHead,
@@ -33,7 +34,7 @@ impl SignedHead {
         Ok(ManifestHead::decode(reader.take(len)?)?.source)
     }
 
-    /// Reads the bytes and checks the signature against the source's key. All bytes must be used.
+    /// Parses a signed manifest head, and checks the signature against the source's key. Trailing bytes are an error.
     pub fn verify(bytes: &[u8], signer: &VerifyingKey) -> Result<Self, ManifestError> {
         let rest = bytes.strip_prefix(MAGIC).ok_or(ManifestError::NotAManifest)?;
         let mut reader = Reader::new(rest, "signed head");

@@ -12,16 +12,16 @@ use crate::digest::IdFunctions;
 use crate::id::{HeadHash, SnapshotRoot};
 use crate::seal::{Aead, OpeningKey, OpensDataKeys, SIGNATURE_LEN, VerifyingKey, WrappedKey};
 
-/// The previous head, as far as the caller knows it.
+/// What the caller knows about the manifest that precedes the one being verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Predecessor {
-    /// There is no previous head: this must be the first.
+    /// The manifest being verified must be the source's first.
     None,
-    /// The head must follow this one.
+    /// The manifest being verified must directly follow the manifest with this sequence number and head hash.
     Head {
-        /// Its sequence.
+        /// The preceding manifest's sequence number.
         sequence: u64,
-        /// Its hash.
+        /// The hash of the preceding manifest's head.
         hash: HeadHash,
     },
     /// The head is read on its own, and its position in the chain is not verified.
@@ -54,7 +54,8 @@ impl UnverifiedManifest {
         Ok(Self { head, signed, signature, body: reader.rest().to_vec(), bases: Vec::new() })
     }
 
-    /// Adds the bases of a delta manifest, the oldest first. [`Self::verify`] links those that are valid.
+    /// Supplies the earlier manifests that this delta manifest depends on, the oldest first. [`Self::verify`] keeps the
+    /// valid ones for decompressing the body.
     #[must_use]
     pub fn with_bases(self, bases: Vec<Self>) -> Self {
         Self { bases, ..self }
@@ -105,7 +106,8 @@ pub struct VerifiedManifest {
     head: ManifestHead,
     hash: HeadHash,
     body: Arc<SealedBody>,
-    /// The bodies of its bases, the oldest first, or the sequence number of one that is missing.
+    /// The bodies of the earlier manifests that this manifest depends on, the oldest first. `Err` holds the sequence
+    /// number of a required manifest that is missing.
     bases: Result<Vec<Arc<SealedBody>>, u64>,
 }
 
@@ -128,13 +130,14 @@ impl VerifiedManifest {
         self.hash
     }
 
-    /// This head as the predecessor of the next.
+    /// The `Predecessor` against which to verify the source's next manifest.
     pub const fn as_predecessor(&self) -> Predecessor {
         Predecessor::Head { sequence: self.head.sequence, hash: self.hash }
     }
 
-    /// Links a delta manifest to its base, without which its body can't be decrypted. `earlier` must be sorted by
-    /// source and sequence number, and already linked.
+    /// Finds this delta manifest's base in `earlier` and attaches it. The body can't be read without the base.
+    /// `earlier` must be sorted by source and sequence number, and its manifests must already be linked to their own
+    /// bases.
     pub fn link_base(&mut self, earlier: &[Self]) {
         let Some(delta) = &self.head.delta else { return };
         let Some((&sequence, below)) = delta.bases.split_last() else { return };
@@ -184,7 +187,8 @@ impl VerifiedManifest {
         parse_body(&self.decrypt(&self.body, key, None)?)
     }
 
-    /// Decrypts and decompresses this manifest's body, or that of a base, to JSON.
+    /// Decrypts and decompresses `body` to JSON. The body belongs to this manifest, or to an earlier manifest that it
+    /// depends on.
     fn decrypt(&self, body: &SealedBody, key: &OpeningKey, base: Option<&[u8]>) -> Result<Vec<u8>, ManifestError> {
         let aead = Aead::new(self.head.scope.profile, key.expose())?;
         let mut sealed = body.bytes.clone();

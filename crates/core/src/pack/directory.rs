@@ -1,4 +1,4 @@
-//! The directory of a pack: the plaintext of its footer.
+//! The directory of a pack: the index of its frames and objects, which is stored encrypted in the pack's footer.
 //!
 //! ```text
 //!   footer     = envelope of:
@@ -32,16 +32,16 @@ pub struct FrameInfo {
     pub plain_len: u32,
     /// The index of the frame's first object among all objects of the pack.
     pub first_object: u32,
-    /// How many objects it holds.
+    /// The number of objects in the frame.
     pub objects: u32,
 }
 
 /// One object of a pack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DirectoryEntry {
-    /// The form of the object.
+    /// The object's kind, such as a full leaf, a delta leaf or a chunk.
     pub kind: ObjectKind,
-    /// The first bytes of its id.
+    /// The first bytes of the object's id.
     pub hint: Hint,
 }
 
@@ -99,7 +99,8 @@ impl Directory {
 
     fn add_frame(&mut self, sealed_len: u32, plain_len: u32, objects: usize) {
         let first_object = self.frames.last().map_or(0, |last| last.first_object + last.objects);
-        // Both counts are bounded by PACK_OBJECTS_MAX before this is called.
+        // The caller has already limited the frame's and the pack's object counts to `PACK_OBJECTS_MAX`, so both fit in
+        // a `u32`.
         let objects = u32::try_from(objects).unwrap_or(u32::MAX);
         self.frames.push(FrameInfo { offset: self.end, sealed_len, plain_len, first_object, objects });
         self.end += u64::from(sealed_len);
@@ -110,7 +111,7 @@ impl Directory {
         10 + self.frames.len() * 3 * 5 + self.objects.len() * (1 + Hint::LEN)
     }
 
-    /// The plaintext of the footer.
+    /// Serialises the directory. The result is compressed and encrypted to form the pack's footer.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.encoded_len_max());
         put_varint(&mut out, self.frames.len() as u64);

@@ -17,9 +17,9 @@
 //!   wrapped key   80 in the BLAKE3 suite, 113 in the FIPS suite
 //! ```
 //!
-//! All numbers are big-endian. Everything before the wrapped key is bound to it as associated data, so changing the
-//! header makes the data key impossible to unwrap. The pack id, scope and cipher suite are also bound to every
-//! encrypted part.
+//! All numbers are big-endian. Everything before the wrapped key is used as associated data when that key is wrapped,
+//! so changing the header makes the data key impossible to unwrap. The pack id, scope and cipher suite are also in the
+//! associated data of every encrypted part of the pack.
 
 use crate::codec::Reader;
 use crate::digest::CipherSuite;
@@ -40,12 +40,13 @@ pub struct PackIdentity {
     pub pack: PackId,
     /// The source whose records the pack holds.
     pub source: SourceId,
-    /// The scope that the pack's ciphertext is bound to.
+    /// The cipher suite, home domain, environment and allowed locations to which the pack's ciphertext is bound.
     pub scope: Scope,
 }
 
 impl PackIdentity {
-    /// The associated data of one part: label, part kind, scope, pack, part number.
+    /// The associated data for encrypting a frame, footer, padding or trailer. It consists of a fixed label, the part's
+    /// kind, the `Scope`, the pack id and the part's number.
     pub(super) fn aad(&self, part: Part) -> Vec<u8> {
         let mut aad = Vec::with_capacity(18 + 1 + Scope::LEN + PackId::LEN + 8);
         aad.extend_from_slice(b"strongroom pack v1");
@@ -64,12 +65,14 @@ pub struct PackHeader {
     pub identity: PackIdentity,
     /// The wrapped data key, and the id of the key that unwraps it.
     pub key: WrappedKey,
-    /// Flags that readers may ignore. They are kept as stored, because they are bound to the wrapped key.
+    /// The header's feature flags that readers may ignore. They are kept as stored, because unwrapping the data key
+    /// needs them as associated data.
     ignored_flags: [u32; 2],
 }
 
 impl PackHeader {
-    /// The longest header of any cipher suite, and so the size of a reader's first read.
+    /// The length of the longest pack header of any cipher suite. A reader fetches this many bytes first, since it does
+    /// not know the suite yet.
     pub const LEN_MAX: usize = Self::len(CipherSuite::Fips);
 
     /// The length of the header in a cipher suite.
@@ -82,7 +85,7 @@ impl PackHeader {
         Self { identity, key, ignored_flags: [0; 2] }
     }
 
-    /// The bytes before the wrapped key, which are its associated data.
+    /// The header bytes that precede the wrapped data key. They are the associated data for wrapping that key.
     pub(super) fn clear_bytes(&self) -> Vec<u8> {
         let PackIdentity { pack, source, scope } = self.identity;
         let incompatible = match scope.profile {

@@ -5,10 +5,11 @@
 //! per power of two, 2^(e + k/8) rounded up, which cost at most 9.1 %. `docs/design/decisions/encryption.md#padding`
 //! has the reasons.
 
-/// The smallest size that uses Padmé.
+/// The smallest pack size that is padded with the Padmé scheme. Smaller packs use `STEPS`.
 const PADME_FROM: u64 = 256 * 1024;
 
-/// 2^(k/8) · 2^16, rounded up.
+/// The eight sizes per power of two to which small packs are padded, as fixed-point factors: 2^(k/8) · 2^16, rounded
+/// up.
 const STEPS: [u64; 8] = [65_536, 71_468, 77_936, 84_990, 92_682, 101_071, 110_218, 120_194];
 
 /// The size that a pack of `len` bytes is padded to.

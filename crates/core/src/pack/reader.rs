@@ -19,7 +19,7 @@ use super::header::{PackHeader, PackIdentity};
 use super::writer::{FrameNumber, TRAILER_PLAIN_LEN};
 use super::{PackError, Part, ROOT_LEN};
 
-/// The location of the footer.
+/// The fixed-size record near the end of a pack that locates the footer, which holds the pack's index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trailer {
     /// Offset of the footer in the file.
@@ -35,13 +35,14 @@ pub struct PackReader {
 }
 
 impl PackHeader {
-    /// Unwraps the data key.
+    /// Unwraps the pack's data key, and returns a reader that decrypts with it.
     pub fn open(&self, keys: &dyn OpensDataKeys) -> Result<PackReader, PackError> {
         let key = keys.open_data_key(&self.key, &self.clear_bytes())?;
         PackReader::new(self.identity, &key)
     }
 
-    /// Unwraps and returns the data key, for a key provider to pass on or for storage with a spooled pack.
+    /// Unwraps and returns the pack's data key. A key provider can then pass the key on, or a host can store the key
+    /// with a pack in its spool.
     pub fn opening_key(&self, keys: &dyn OpensDataKeys) -> Result<OpeningKey, PackError> {
         Ok(keys.open_data_key(&self.key, &self.clear_bytes())?)
     }

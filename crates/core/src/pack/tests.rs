@@ -121,7 +121,7 @@ fn every_flipped_byte_is_an_error_or_harmless_padding() {
                 }
             }
         }
-        // Only flips in the padding and the root are harmless.
+        // Reading may succeed despite a flipped bit only if the bit is in the padding or the Merkle root.
         assert!(harmless < 2 * (bytes.len() / 10 + ROOT_LEN + 28), "{harmless} of {}", bytes.len());
     }
 }
@@ -149,7 +149,8 @@ fn distinguishes_other_files_unknown_versions_and_corruption() {
     assert!(matches!(read(b"PK\x03\x04", &key), Err(PackError::NotAPack)));
     assert!(matches!(with(9, 2), PackError::UnknownVersion { found: 2 }));
     assert!(matches!(with(18, 0x80), PackError::UnknownFeature { flags: 0x8000_0000 }));
-    // Ignorable flags are accepted by the parser, but are still bound to the wrapped key.
+    // The parser accepts an unknown flag that readers may ignore. Setting one still fails, because the flags are
+    // associated data of the wrapped key.
     assert!(matches!(with(13, 1), PackError::Damaged { .. }));
     assert!(matches!(
         with(bytes.len() - ROOT_LEN - 1, bytes[bytes.len() - ROOT_LEN - 1] ^ 1),
@@ -163,7 +164,8 @@ fn parts_of_other_packs_do_not_decrypt() {
     let key = epoch(profile);
     let frames = frames(&[vec![7; 900]]);
     let (first, _) = write(identity(profile), Recipient::Epoch(key.public()), &frames);
-    // The same entropy, so the same data key: only the associated data differs.
+    // All these packs are written from the same random seed, so they share a data key. Only their associated data
+    // differs.
     for other in [
         PackIdentity { pack: PackId([9; 16]), ..identity(profile) },
         PackIdentity { scope: Scope::new(profile, DomainId([3; 16]), "test", "DE FR"), ..identity(profile) },

@@ -4,8 +4,8 @@
 //!   begin ──► append* ──► finish        each call appends bytes for the caller to store
 //! ```
 //!
-//! `begin` generates the data key and `finish` drops it; callers can't supply one. If the output is lost, the writer is
-//! dropped with it, so a part number is never reused to encrypt a second plaintext.
+//! `begin` generates the data key and `finish` drops it; callers can't supply their own key. If the output is lost, the
+//! writer is dropped with it, so the same key and nonce never encrypt a second plaintext.
 
 use zeroize::Zeroizing;
 
@@ -21,7 +21,7 @@ use super::directory::Directory;
 use super::header::{PackHeader, PackIdentity};
 use super::{PackError, Part, ROOT_LEN, padded_len};
 
-/// The zstd level for footers. Hints are random, so a higher level gains little.
+/// The zstd level for pack footers. A footer consists mostly of random id prefixes, so a higher level gains little.
 const FOOTER_LEVEL: i32 = 3;
 
 /// The plaintext of a trailer: offset and length of the footer, length of the padding.
@@ -45,15 +45,15 @@ pub struct PackWriter {
 /// The metadata of a finished pack.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SealedPack {
-    /// Its id.
+    /// The pack's id.
     pub pack: PackId,
-    /// Its size as a file.
+    /// The size of the pack file.
     pub bytes: u64,
-    /// The root over its ciphertext.
+    /// The Merkle root of the pack's ciphertext.
     pub root: MerkleRoot,
-    /// Its header, which an index stores so that unwrapping the data key needs no read.
+    /// The pack's header. An index stores a copy, so that the data key can be unwrapped without reading the pack file.
     pub header: PackHeader,
-    /// Its directory of frames and objects.
+    /// The list of the pack's frames and objects.
     pub directory: Directory,
 }
 
@@ -103,14 +103,15 @@ impl PackWriter {
             || self.directory.objects().len() * 10 >= PACK_OBJECTS_MAX * 9
     }
 
-    /// The key that decrypts this pack, for a spool on this host. It never leaves the host unwrapped.
+    /// The key that decrypts this pack, so that this host can read the pack in its spool. The key never leaves the host
+    /// unwrapped.
     pub fn opening_key(&self) -> OpeningKey {
         OpeningKey::from_bytes(*self.key)
     }
 
     /// Encrypts a frame, appends it to `out`, and returns its number.
     ///
-    /// After an error the writer must be discarded, since the frame's number may already be used.
+    /// After an error the writer must be discarded, since the frame's number may already have been used as a nonce.
     pub fn append(&mut self, frame: &CompressedFrame, out: &mut Vec<u8>) -> Result<FrameNumber, PackError> {
         let sealed_len = frame.envelope.len() + aead_overhead(self.profile());
         let number = self.directory.push(frame, sealed_len)?;

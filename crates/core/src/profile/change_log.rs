@@ -1,4 +1,5 @@
-//! The keys of a record rule that identify who changed a record: `log`, `logged_with` and `modified`.
+//! The settings of a profile's `[[records]]` rule that identify who changed a record: `log`, `logged_with` and
+//! `modified`.
 //!
 //! A *field* is a column, or a column followed by member names in its JSON document: `json.owner.name`.
 
@@ -6,29 +7,30 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// How the entries of a change log name the records that they changed. Time and user come from the `[[changes]]` rule
-/// of the class, or of a joined class.
+/// Describes how entries in an application's change log identify the changed records. An entry's time and user come
+/// from the `[[changes]]` rule of the log's class, or of a class listed in `join`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct LogRule {
     /// The fields with the key of the changed record.
     pub id: Vec<String>,
-    /// The field with the changed record's type: the name of a class, or a type that `references.types` or `types`
-    /// resolves. If this is unset, the entries are versions of the records of the log's own class.
+    /// The log entry's field that holds the changed record's type. The value is a class name, or a type that
+    /// `references.types` or `types` maps to a class. If unset, each entry is a version of a record in the same class
+    /// as the log.
     pub r#type: Option<String>,
     /// Maps the name of a type, or a pattern of names, to its class.
     pub types: BTreeMap<String, String>,
-    /// Classes that hold further columns of a log entry. Each maps to the entry's column that holds the key of the
-    /// joined record. Fields of joined classes are written `CLASS.FIELD`.
+    /// Other classes that hold more columns of a change log entry. Maps each such class to the entry's column that
+    /// holds the key of the joined record. Fields of joined classes are written `CLASS.FIELD`.
     pub join: BTreeMap<String, String>,
-    /// The field with the user, for entries in which the user field of `[[changes]]` is empty.
+    /// A fallback field for the user who made the change. It is read if the user field named in `[[changes]]` is empty.
     pub user: Option<String>,
-    /// Fields with the name of the changed record. The first with a value applies.
+    /// The log entry's fields that may hold the changed record's name. The first non-empty field is used.
     pub name: Vec<String>,
-    /// The field with the id that all entries of one request or run share.
+    /// The field with the id that groups all log entries written by one request or job of the application.
     pub change: Option<String>,
-    /// Values of `change` that mean that there is no id.
+    /// Placeholder values of the `change` field, which mean that the entry has no request or job id.
     pub no_change: Vec<String>,
     /// The field with the action that was performed.
     pub action: Option<String>,
@@ -40,13 +42,16 @@ pub struct LogRule {
     pub changed: Vec<String>,
     /// The field with the record before the change, as a JSON object.
     pub before: Option<String>,
-    /// Fields with the record after the change. The first with a value applies.
+    /// The log entry's fields that may hold the record as it was after the change. The first non-empty field is used.
     pub after: Vec<String>,
-    /// Classes whose records are listed in `after`, each with the member that holds the list.
+    /// Classes whose records are nested in a log entry's `after` document. Maps each class to the JSON member that
+    /// lists its records.
     pub nested: BTreeMap<String, String>,
-    /// Fields that name the changed attributes. Arrays along the path to a member are searched.
+    /// The log entry's fields that name the changed attributes. If a field's JSON path passes through an array, all
+    /// elements are searched.
     pub fields: Vec<String>,
-    /// Maps the log's field names to those of the changed record, where they differ by more than `_id`.
+    /// Maps attribute names in the change log to the changed record's field names. Names that differ only by an `_id`
+    /// suffix need no entry.
     pub columns: BTreeMap<String, String>,
     /// For a log that names JSON members instead of columns: the changed record's column that holds the JSON document.
     pub document: Option<String>,
@@ -62,17 +67,19 @@ pub struct LoggedWith {
     /// The owner's class.
     #[serde(default)]
     pub class: Option<String>,
-    /// The column with the owner's type, instead of `class`. Without either, keys must be unique across classes.
+    /// The column that holds the owner's type, as an alternative to a fixed `class`. If neither is set, record keys
+    /// must be unique across all classes.
     #[serde(default)]
     pub r#type: Option<String>,
-    /// The owner's column that `column` equals, if that is not its key.
+    /// The owner's column that `column` refers to. Defaults to the owner's key.
     #[serde(default)]
     pub equals: Option<String>,
     /// A separator for hierarchical names. `column` also matches if it starts with the owner's value followed by this
     /// separator.
     #[serde(default)]
     pub below: Option<String>,
-    /// The log's names for the dependent records. Entries that are known to have changed none of them are ignored.
+    /// The attribute names under which the owner's log entries report the dependent records. An entry is ignored if it
+    /// is known to have changed none of these attributes.
     #[serde(default)]
     pub fields: Vec<String>,
 }
@@ -82,26 +89,27 @@ pub struct LoggedWith {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct LastModified {
-    /// The user.
+    /// The field with the user who last edited the record.
     pub by: String,
-    /// The time of the last edit. If a record changed but this field did not, the change bypassed the application.
+    /// The field with the time of the last edit. If a record changed but this field did not, the change bypassed the
+    /// application.
     pub at: String,
-    /// The number of edits, which shows whether there were others before the last one.
+    /// The field that counts the record's edits. The count shows whether other edits preceded the last one.
     #[serde(default)]
     pub count: Option<String>,
 }
 
-/// The rows that are history, in a class that also has current ones.
+/// Identifies the historical rows in a class that stores both current and historical rows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct HistoryRows {
     /// The field that distinguishes history rows from current rows.
     pub field: String,
-    /// Values or patterns that mean history. If empty, every value means history.
+    /// Values or patterns of `field` that mark a row as historical. If the list is empty, any non-empty value does so.
     #[serde(default)]
     pub values: Vec<String>,
-    /// Values or patterns that mean current.
+    /// Values or patterns of `field` that mark a row as current, even if `values` matches.
     #[serde(default)]
     pub except: Vec<String>,
 }

@@ -14,7 +14,7 @@ const RULES_MAX: usize = 10_000;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {message}", key.join("."))]
 pub struct ProfileFault {
-    /// The path to the invalid key.
+    /// The path to the invalid setting in the profile document.
     pub key: Vec<String>,
     /// What is wrong.
     pub message: String,
@@ -75,8 +75,8 @@ impl Profile {
         Ok(())
     }
 
-    /// Checks that each part of an entity depends only on an earlier part, and that the timeline shows no secret
-    /// column.
+    /// Checks that the `of` setting of each `EntityPart` names an earlier part of the same entity. Also checks that no
+    /// `[[changes]]` rule would show a secret column in the timeline.
     fn check_entities(&self) -> Result<(), ProfileFault> {
         for rule in &self.entities {
             for (at, part) in rule.parts.iter().enumerate() {
@@ -103,7 +103,8 @@ impl Profile {
         Ok(())
     }
 
-    /// Checks that the recorded values include no secret column, and come from classes that are captured.
+    /// Checks the profile's `integrations`, whose column values are recorded with each snapshot. The columns must not
+    /// be secret, and their classes must be included in snapshots.
     fn check_integrations(&self) -> Result<(), ProfileFault> {
         for integration in &self.integrations {
             let fault = |message: String| Err(ProfileFault::new(&["integrations"], message));

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct EntityRule {
     /// The user-facing name of this kind of entity.
     pub label: String,
-    /// The class of the roots, or a pattern of classes.
+    /// The class of the entities' root records, or a pattern of classes.
     pub class: String,
     /// The field that holds the entity's name.
     pub name: String,
@@ -26,13 +26,14 @@ pub struct EntityRule {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EntityPart {
-    /// Their classes, or patterns of classes.
+    /// The classes that hold this part of the entity, as names or patterns.
     pub classes: Vec<String>,
-    /// The column that links them to the root.
+    /// The column that links this part's records to the entity's root record.
     pub column: String,
-    /// The column of the root that `column` equals.
+    /// The column of the entity's root record whose value `column` must equal.
     pub equals: String,
-    /// The class of an earlier part. If set, `equals` is a column of that part instead of the root.
+    /// The class of an earlier `EntityPart` of the same entity. If set, `equals` names a column of that class instead
+    /// of a column of the root record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<String>,
     /// A separator for hierarchical names. `column` also matches if it starts with the value of `equals` followed by
@@ -41,7 +42,7 @@ pub struct EntityPart {
     pub below: Option<String>,
 }
 
-/// A class whose records describe changes.
+/// A class in which the application logs changes to its data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeRule {
@@ -49,7 +50,7 @@ pub struct ChangeRule {
     pub class: String,
     /// The field with the time of the change. A time without a zone is UTC.
     pub time: String,
-    /// The unit, if that time is a number since 1970.
+    /// The unit of the `time` field, if that field holds a numeric Unix time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit: Option<TimeUnit>,
     /// The field with the user who made the change.

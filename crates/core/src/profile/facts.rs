@@ -14,11 +14,11 @@ pub struct ClassFacts {
     pub is_known: bool,
     /// How early the class is needed after a disaster. Defaults to the second tier.
     pub tier: Tier,
-    /// Where its records come from.
+    /// Where the class's records come from, which determines whether they can be recreated.
     pub role: Role,
-    /// How it is rebuilt, if it is derived.
+    /// How to rebuild the class, if its records are computed from other classes.
     pub rebuild: Option<String>,
-    /// The user-facing name for one of its records.
+    /// The user-facing name for a record of the class, such as `device`.
     pub label: Option<String>,
     /// The columns that identify a record to users.
     pub display: Vec<String>,
@@ -30,9 +30,9 @@ pub struct ClassFacts {
     pub secret: BTreeSet<String>,
     /// The column with the time of a record's last change.
     pub updated: Option<String>,
-    /// The maximum age of the newest change.
+    /// The class is reported as stale if none of its records has changed for this long.
     pub stale_after: Option<Span>,
-    /// The maximum decrease in the number of records, in percent.
+    /// The percentage by which the class's record count may fall between two snapshots before the drop is reported.
     pub shrink_percent_max: Option<u8>,
 }
 
@@ -88,7 +88,7 @@ impl Profile {
     }
 }
 
-/// The value of the first rule that has one.
+/// Returns a setting from the first rule in `rules` that sets it.
 fn first<T>(rules: &[&ClassRule], value: impl Fn(&ClassRule) -> Option<T>) -> Option<T> {
     rules.iter().find_map(|rule| value(rule))
 }
@@ -97,7 +97,7 @@ impl ClassFacts {
     /// Appended to the name of a system-versioned table to name the class that holds all versions of the table's rows.
     pub const VERSIONS_SUFFIX: &str = "__system_history";
 
-    /// For a class of row versions, the class of its table.
+    /// If `class` holds the row history of a system-versioned table, returns the class name of that table.
     pub fn versioned_class(class: &str) -> Option<String> {
         let (table, quote) = class.rsplit_once(Self::VERSIONS_SUFFIX)?;
         matches!(quote, "" | "\"").then(|| format!("{table}{quote}"))
@@ -108,7 +108,8 @@ impl ClassFacts {
         Profile::default().facts("")
     }
 
-    /// The class's tags, which policies can see.
+    /// The class's tags, such as its tier. They are stored unencrypted in the manifest's head, so policies can use
+    /// them.
     pub fn tags(&self) -> ClassTags {
         let tier = match self.tier {
             Tier::First => ClassTags::TIER_1,

@@ -1,4 +1,5 @@
-//! Recognises whether a source runs a profile's product, and in which schemas.
+//! Detects whether a source's database belongs to the product that a profile describes, and which SQL schemas hold the
+//! product's tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,8 @@ impl Scope {
 }
 
 impl Profile {
-    /// Returns the schemas that hold the product; `None` if there are none, or the profile has no `recognise` section.
+    /// Returns the SQL schemas that hold the product's tables; `None` if there are none, or the profile has no
+    /// `recognise` section.
     pub fn recognise<'a>(&self, classes: impl IntoIterator<Item = &'a str>) -> Option<Scope> {
         let wanted = self.recognise.as_ref()?;
         let mut tables: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! The key `mask` of a record rule: masking that depends on a record's values, or applies to members of JSON.
+//! The `mask` setting of a profile's `[[records]]` rule: masking that depends on a record's values, or that applies to
+//! members of a JSON document.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,15 +21,17 @@ pub struct MaskRule {
     pub personal: Vec<FieldPath>,
     /// Fields with credentials.
     pub secret: Vec<FieldPath>,
-    /// Fields in which credentials and copies of masked values are reported instead of replaced.
+    /// Fields that are only checked for leaks. If masking finds a credential or a copy of a masked value in such a
+    /// field, it reports the match instead of replacing it.
     pub keep: Vec<FieldPath>,
     /// Personal or secret columns that are not masked as a whole. Only the fields that mask rules list are masked.
     pub partial: Vec<String>,
-    /// Texts that precede a person's name, anywhere in the class.
+    /// Prefixes that mark the text after them as a person's name, in any field of the class.
     pub prefixes: Vec<String>,
     /// Values that get no pseudonym, such as the names of system accounts.
     pub except: ValuePatterns,
-    /// Columns with the MD5 digest of a field. They are computed again if masking changes the field.
+    /// Maps a column to the field whose MD5 digest it stores. The digest is computed again if masking changes the
+    /// field.
     pub md5: BTreeMap<String, FieldPath>,
 }
 
@@ -133,7 +136,8 @@ impl FieldPath {
         self.steps.is_empty()
     }
 
-    /// Whether a value with these enclosing members, outermost first, is the field or a part of it.
+    /// Whether a JSON value is at or below this path. `members` lists the member names that lead to the value,
+    /// outermost first.
     pub fn contains(&self, members: &[impl AsRef<str>]) -> bool {
         matches_prefix(&self.steps, members)
     }

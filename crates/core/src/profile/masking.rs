@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 pub struct Masking {
     /// Regular expressions whose matches are replaced in all text, as e-mail addresses are.
     pub patterns: Vec<String>,
-    /// Secret columns under a unique constraint, which get meaningless values instead of blanks.
+    /// Secret columns that have a unique constraint. Masking fills them with meaningless values, because blanks would
+    /// violate the constraint.
     pub unique_secrets: Vec<ColumnName>,
-    /// The switches that are turned off in a clone.
+    /// Application features with external effects, such as webhooks, that are turned off in a clone of the database.
     pub disable: Vec<Switch>,
 }
 
@@ -18,7 +19,7 @@ pub struct Masking {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ColumnName {
-    /// The name or pattern.
+    /// The class's name, or a pattern of class names.
     pub class: String,
     /// The column.
     pub column: String,

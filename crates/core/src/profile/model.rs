@@ -11,7 +11,7 @@ use super::records::RecordRule;
 use super::span::Span;
 use crate::graph::rules::ReferenceRules;
 
-/// The description of one product.
+/// Describes the data of one product: an application whose database is backed up, such as `NetBox`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Profile {
@@ -25,7 +25,8 @@ pub struct Profile {
     /// The product versions that the profile was written for, as free text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub covers: String,
-    /// How a source of the product is recognised. Without it, the profile must be selected by name.
+    /// How to detect that a source's database belongs to this product. If unset, the user must select the profile by
+    /// name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recognise: Option<Recognition>,
     /// Where the versions of the application and its components are stored.
@@ -40,14 +41,16 @@ pub struct Profile {
     /// Integrations with other systems, which are recorded with every snapshot.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub integrations: Vec<Integration>,
-    /// Secrets that are stored outside the source, and without which a restored copy does not work.
+    /// Secrets that the application keeps outside its database, so they are not backed up. A restored copy does not
+    /// work without them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub external_secrets: Vec<ExternalSecret>,
     /// The steps to take after a full restore, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub after_restore: Vec<RestoreStep>,
-    /// The steps to take after a partial restore, in order, depending on the classes that it wrote. Snapshots store
-    /// them separately from the profile, because release 0.1.0 rejects a stored profile with unknown keys.
+    /// The steps to take after a partial restore, in order. Each step applies only if the restore wrote certain
+    /// classes. Snapshots store the steps separately from the profile, because release 0.1.0 rejects a stored profile
+    /// with unknown keys.
     #[serde(default, skip_serializing)]
     pub after_partial_restore: Vec<RebuildStep>,
     /// The groups of records that users think of as one thing. The first rule that matches a class applies.
@@ -59,13 +62,15 @@ pub struct Profile {
     /// Masking settings beyond the personal and secret columns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub masking: Option<Masking>,
-    /// How the application treats its records. Snapshots store it beside the profile, like `after_partial_restore`.
+    /// Rules for how the application treats its records. Snapshots store these rules separately from the profile,
+    /// because release 0.1.0 rejects a stored profile with unknown keys.
     #[serde(default, skip_serializing)]
     pub records: Vec<RecordRule>,
 }
 
 impl Profile {
-    /// The profile without the keys that release 0.1.0 rejects in a snapshot.
+    /// A copy of the profile without the settings that release 0.1.0 would reject when it reads the profile from a
+    /// snapshot.
     #[must_use]
     pub fn for_first_release(&self) -> Self {
         let mut profile = Self { entities: Vec::new(), changes: Vec::new(), masking: None, ..self.clone() };
@@ -74,7 +79,7 @@ impl Profile {
     }
 }
 
-/// How a source is recognised.
+/// The classes whose presence or absence shows that a source's database belongs to the profile's product.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Recognition {
@@ -85,17 +90,19 @@ pub struct Recognition {
     pub absent: Vec<String>,
 }
 
-/// A class whose records hold versions, such as Django's migrations. The last record of each name is used.
+/// A class whose records hold software versions, such as Django's migrations. The last record for each application or
+/// plugin gives its version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VersionTable {
     /// The class.
     pub class: String,
-    /// The column with the name of application or plugin. Empty if there is only the schema's version.
+    /// The column with the name of the application or plugin. Empty if the table holds only the version of the database
+    /// schema.
     #[serde(default)]
     pub name: String,
-    /// The column with the version. Alternatively `PREFIX*`, which reads the version from the end of each name that
-    /// starts with `PREFIX`.
+    /// The column with the version. The special form `PREFIX*` means that the version is in the `name` column instead,
+    /// as the rest of each value that starts with `PREFIX`.
     pub version: String,
     /// The column whose highest value marks the last record. Empty if versions have no order, as with hashes.
     #[serde(default)]
@@ -106,7 +113,7 @@ impl VersionTable {
     /// The name under which a version is recorded if the table has no name column.
     pub const UNNAMED: &'static str = "schema";
 
-    /// Whether a class is this table. Case is ignored, because engines fold unquoted names differently.
+    /// Whether `class` names this version table. Case is ignored, because engines fold unquoted names differently.
     pub fn is_class(&self, class: &str) -> bool {
         [class, super::pattern::unqualified(class)].iter().any(|name| name.eq_ignore_ascii_case(&self.class))
     }
@@ -200,13 +207,13 @@ pub struct ClassRule {
     /// How early the class is needed after a disaster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tier: Option<Tier>,
-    /// Where its records come from.
+    /// Where the class's records come from, which determines whether they can be recreated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
     /// How a derived class is rebuilt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<String>,
-    /// The user-facing name for one of its records.
+    /// The user-facing name for a record of the class, such as `device`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
     /// The columns that identify a record to users.
@@ -224,10 +231,10 @@ pub struct ClassRule {
     /// The column with the time of a record's last change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub updated: Option<String>,
-    /// The maximum age of the class's newest change.
+    /// The class is reported as stale if none of its records has changed for this long.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale_after: Option<Span>,
-    /// The maximum decrease in the class's records since the preceding snapshot, in percent.
+    /// The percentage by which the class's record count may fall between two snapshots before the drop is reported.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shrink_percent_max: Option<u8>,
     /// The product versions that have the class, as free text, if not all versions have it.
@@ -257,7 +264,8 @@ pub struct ExternalSecret {
     pub why: String,
 }
 
-/// A step that rebuilds data which the application derives from certain classes.
+/// A step after a partial restore that rebuilds the application's derived data. It is needed only if the restore wrote
+/// certain classes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RebuildStep {

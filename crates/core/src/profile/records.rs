@@ -18,21 +18,25 @@ use super::pattern::{fits, names_class, specificity};
 pub struct RecordRule {
     /// Names or patterns of the classes.
     pub classes: Vec<String>,
-    /// Names or patterns of the columns that the application or its triggers compute. They are never compared.
+    /// Names or patterns of the columns that the application or its triggers compute. These columns are ignored when
+    /// records are compared.
     pub derived: Vec<String>,
-    /// Derived columns that repeat a column of a referenced record, each with its path.
+    /// Columns into which the application copies a value from a referenced record. Maps each column to the value's
+    /// origin, written `REFERENCE.COLUMN`.
     pub copied: BTreeMap<String, String>,
-    /// The values that newly inserted records get in columns that the snapshot lacks, by column name or pattern.
+    /// Values for the target's columns that the snapshot lacks, by column name or pattern. A partial restore uses them
+    /// when it inserts a record.
     pub defaults: BTreeMap<String, String>,
     /// Columns whose values a later version of the product keeps in other columns.
     pub moved: Vec<MovedColumn>,
-    /// Columns whose values a later version keeps in records of another class.
+    /// Columns whose values a later version of the product keeps in records of another class.
     pub extracted: Vec<ExtractedColumns>,
-    /// Names or patterns of the triggers that must fire.
+    /// Names or patterns of the database triggers that must fire when a partial restore writes records.
     pub triggers: Vec<String>,
-    /// For a reference column, the other columns that the application clears together with it.
+    /// Maps a reference column to the other columns that the application clears when it clears that reference.
     pub cleared_with: BTreeMap<String, Vec<String>>,
-    /// For links that express containment: the reference to the contained record.
+    /// For a class whose records link a container to a contained record: identifies the column that refers to the
+    /// contained record.
     pub contains: Option<Containment>,
     /// How a record is marked as deleted.
     pub deleted: Option<SoftDeletion>,
@@ -40,28 +44,36 @@ pub struct RecordRule {
     pub unique: Vec<UniqueRule>,
     /// Columns that are set once, when a record is created. They distinguish a reused key from a renamed record.
     pub identity: Vec<String>,
-    /// Further columns that `search` reads.
+    /// Additional columns that the `search` command looks in.
     pub search: Vec<String>,
-    /// The path of the name that qualifies a record's own name, as in `database.table`.
+    /// The `REFERENCE.COLUMN` whose value is put before a record's own name, as the database's name is in
+    /// `database.table`.
     pub qualified_by: Option<String>,
-    /// The rows that are history, which a revert does not modify.
+    /// Identifies the class's historical rows, as opposed to its current rows. A revert does not modify historical
+    /// rows.
     pub history: Option<HistoryRows>,
-    /// Columns, or `column.member`, that the application rewrites with every edit. They never conflict in a revert, and
-    /// never make a snapshot suspect.
+    /// Columns or JSON members (`column.member`) that the application rewrites with every edit, such as a modification
+    /// time. Changes to them never cause a conflict in a revert, and never make anomaly detection mark a snapshot as
+    /// suspect.
     pub stamps: Vec<String>,
-    /// For a change log: how its entries name records.
+    /// If the class is the application's change log: how its entries identify the changed records.
     pub log: Option<LogRule>,
-    /// For records without log entries of their own: the records that they belong to.
+    /// For records without change log entries of their own: the owning records under which the application logs their
+    /// changes.
     pub logged_with: Vec<LoggedWith>,
     /// The fields that name a record's last editor.
     pub modified: Option<LastModified>,
-    /// The maximum share of records in which one column may change between two backups, in percent.
+    /// The percentage of records in which one column may change between two backups before anomaly detection reports
+    /// it.
     pub changed_percent_max: Option<u8>,
-    /// How many records may be added between two backups, in percent of the class.
+    /// The percentage by which the class's record count may grow between two backups before anomaly detection reports
+    /// it.
     pub growth_percent_max: Option<u32>,
-    /// Names or patterns of further columns and JSON members whose changes never make a snapshot suspect.
+    /// Names or patterns of columns and JSON members that change routinely, in addition to `stamps`. Their changes
+    /// never make anomaly detection mark a snapshot as suspect.
     pub volatile: Vec<String>,
-    /// The column that separates several kinds of records in one class. Deletions are also counted for each kind.
+    /// The column that holds a record's kind, if the class stores several kinds. Anomaly detection then also counts
+    /// deletions per kind.
     pub kind_column: Option<String>,
     /// Masking with conditions and JSON paths.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -74,32 +86,34 @@ pub struct RecordRule {
     pub omit: Vec<String>,
 }
 
-/// A column that a later version has replaced.
+/// A column that a later version of the product has replaced with other columns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MovedColumn {
     /// The old column.
     pub from: String,
-    /// The new columns that get its value.
+    /// The new columns that get the old column's value.
     pub to: Vec<String>,
-    /// If a foreign key became a generic reference: the new column that gets the type of the referenced class.
+    /// If a foreign key became a pair of type and id columns: the new column that gets the type of the referenced
+    /// class.
     #[serde(default)]
     pub r#type: Option<String>,
 }
 
-/// Columns that a later version has turned into a record of their own.
+/// Columns whose values a later version of the product stores in a separate record of another class.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ExtractedColumns {
-    /// The old column. A record is created if it has a value, and the target lacks the column.
+    /// The old column. A restore creates the separate record if this column has a value in the snapshot and does not
+    /// exist in the target.
     pub from: String,
-    /// The class of the new record. Its other columns get that class's `defaults`.
+    /// The class of the new record. Columns that get no value from the old record take that class's `defaults`.
     pub class: String,
     /// Maps each column of the new record to the old record's column that supplies its value.
     pub columns: BTreeMap<String, String>,
-    /// The new record's column that gets the type of the old record's class, for a generic reference.
+    /// If the new record refers to the old record by type and id: the new record's type column.
     #[serde(default)]
     pub r#type: Option<String>,
     /// The old record's column that gets the new record's key.
@@ -107,14 +121,15 @@ pub struct ExtractedColumns {
     pub reference: Option<String>,
 }
 
-/// A link between a container and a record that is deleted with it.
+/// Describes link records that connect a container to a contained record. The application deletes the contained record
+/// together with its container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Containment {
     /// The column that refers to the contained record.
     pub column: String,
-    /// Applies only to links whose columns have these values.
+    /// Only link records whose columns have these values express containment.
     #[serde(default)]
     pub when: BTreeMap<String, String>,
 }
@@ -139,32 +154,37 @@ pub struct SoftDeletion {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UniqueRule {
-    /// The columns. A record is exempt if the first is empty; in the others, NULL equals NULL.
+    /// The columns whose combined values must be unique. A record is exempt if the first column is empty. In the other
+    /// columns, NULL equals NULL.
     pub columns: Vec<String>,
     /// Whether the first column holds an IP address whose prefix length is ignored.
     #[serde(default)]
     pub host_address: bool,
-    /// Two records are exempt if both have one of these values in one of these columns or paths.
+    /// Maps a column, or a `REFERENCE.COLUMN` path, to values that allow duplicates. Two records don't conflict if both
+    /// have one of those values.
     #[serde(default)]
     pub unless: BTreeMap<String, Vec<String>>,
-    /// Records with equal columns conflict only if their ranges overlap.
+    /// If set, records with equal values in `columns` conflict only if they also occupy overlapping ranges, such as
+    /// units of a rack.
     #[serde(default)]
     pub range: Option<OccupiedRange>,
 }
 
-/// The space that a record occupies, such as units of a rack. Each field names a column or a path.
+/// The space that a record occupies, such as units of a rack. Each field names a column, or a referenced record's
+/// column as `REFERENCE.COLUMN`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct OccupiedRange {
-    /// Its first position.
+    /// The column or `REFERENCE.COLUMN` path with the first position that the record occupies.
     pub start: String,
-    /// Its length.
+    /// The column or `REFERENCE.COLUMN` path with the number of positions that the record occupies.
     pub length: String,
     /// The side that the record occupies, such as the front of a rack. Ranges on different sides don't overlap.
     #[serde(default)]
     pub side: Option<String>,
-    /// The column or path whose value is true if the record occupies every side.
+    /// The column or `REFERENCE.COLUMN` path whose value is true if the record occupies every side, such as both the
+    /// front and the rear of a rack.
     #[serde(default)]
     pub all_sides: Option<String>,
 }
@@ -203,12 +223,13 @@ impl RecordRule {
         merged
     }
 
-    /// Whether a column is derived.
+    /// Whether the application computes this column: it is listed in `derived` or `copied`.
     pub fn is_derived(&self, column: &str) -> bool {
         self.derived.iter().chain(self.copied.keys()).any(|pattern| matches(pattern, column))
     }
 
-    /// Whether a row is history. `text` returns the value of one of its fields, unless that is empty.
+    /// Whether a row is historical rather than current. `text` must return the row's value for a field, or `None` if
+    /// the field is empty.
     pub fn is_history(&self, mut text: impl FnMut(&str) -> Option<String>) -> bool {
         let Some(HistoryRows { field, values, except }) = &self.history else { return false };
         text(field).is_some_and(|value| {
@@ -237,12 +258,12 @@ impl RecordRule {
         self.omit.iter().any(|pattern| matches(pattern, column))
     }
 
-    /// Whether a trigger must fire.
+    /// Whether this database trigger must fire when a partial restore writes records.
     pub fn needs_trigger(&self, trigger: &str) -> bool {
         self.triggers.iter().any(|pattern| matches(pattern, trigger))
     }
 
-    /// The most specific default of a column.
+    /// The column's value in `defaults`, taken from the most specific name or pattern that matches.
     pub fn default_of(&self, column: &str) -> Option<&str> {
         let matching = self.defaults.iter().filter(|(pattern, _)| matches(pattern, column));
         matching.max_by_key(|(pattern, _)| specificity(pattern)).map(|(_, value)| value.as_str())
@@ -273,7 +294,8 @@ impl RecordRule {
 }
 
 impl SoftDeletion {
-    /// Whether a record is marked as deleted. `text` returns the value of one of its fields, unless that is empty.
+    /// Whether a record is marked as deleted. `text` must return the record's value for a field, or `None` if the field
+    /// is empty.
     pub fn is_set(&self, mut text: impl FnMut(&str) -> Option<String>) -> bool {
         self.when.iter().all(|(column, value)| text(column).as_ref() == Some(value))
             && text(&self.field).is_some_and(|value| self.values.is_empty() || self.values.contains(&value))

@@ -15,13 +15,13 @@ use crate::record::ClassSchema;
 pub enum ClassInclusion {
     /// The class is captured.
     Kept,
-    /// The class is captured despite its role, because the named class refers to it.
+    /// The profile would exclude the class, but it is captured because the class named here has a foreign key to it.
     KeptFor(String),
     /// The class is excluded, for this reason.
     LeftOut(String),
 }
 
-/// The decision for one class.
+/// Whether one class is included in snapshots, with the profile's settings for that class.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selected {
     /// The class.
@@ -32,7 +32,7 @@ pub struct Selected {
     pub fate: ClassInclusion,
 }
 
-/// The decisions for all classes of a source.
+/// Records, for every class of a source, whether the profile includes it in snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
     classes: BTreeMap<String, Selected>,
@@ -72,7 +72,7 @@ impl Selection {
         }
     }
 
-    /// One class.
+    /// The inclusion decision and settings for the class with this name.
     pub fn class(&self, name: &str) -> Option<&Selected> {
         self.classes.get(name)
     }
@@ -82,14 +82,14 @@ impl Selection {
         self.classes.values()
     }
 
-    /// The classes that no rule matches.
+    /// The classes that no rule of the profile matches.
     pub fn unknown(&self) -> impl Iterator<Item = &str> {
         self.classes().filter(|class| !class.facts.is_known).map(|class| class.class.as_str())
     }
 }
 
 impl Selected {
-    /// Whether the class is left out.
+    /// Whether the class is excluded from snapshots.
     pub const fn is_left_out(&self) -> bool {
         matches!(self.fate, ClassInclusion::LeftOut(_))
     }

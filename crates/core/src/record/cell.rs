@@ -19,9 +19,9 @@ pub enum CellKind {
     Canonical,
     /// The source's own text, for a value that the codec can't hold without loss.
     Text,
-    /// A reference to a blob that holds what a canonical cell would.
+    /// A reference to a blob that holds the value in the encoding of a `Canonical` cell.
     Blob,
-    /// A reference to a blob that holds what a text cell would.
+    /// A reference to a blob that holds the value as the source's own text, like a `Text` cell.
     TextBlob,
 }
 
@@ -48,7 +48,7 @@ impl CellKind {
         }
     }
 
-    /// The kind of the same value once it is moved into a blob.
+    /// The cell kind to use when this cell's value is moved into a blob.
     #[must_use]
     pub const fn in_blob(self) -> Self {
         match self {
@@ -57,7 +57,7 @@ impl CellKind {
         }
     }
 
-    /// The kind of the same value once it is read back from its blob.
+    /// The cell kind that describes the value after it is read back from its blob.
     #[must_use]
     pub const fn out_of_blob(self) -> Self {
         match self {
@@ -123,7 +123,7 @@ fn parse_time(text: &[u8]) -> Option<i64> {
     with_zone.ok().or_else(|| Some(in_utc()?.timestamp().as_microsecond()))
 }
 
-/// Appends a cell whose column follows `previous`.
+/// Appends a cell to a record. `previous` is the preceding cell's column id, which must be lower than this cell's.
 #[inline(always)]
 #[expect(clippy::inline_always, reason = "runs for every cell, and the call costs more than the work")]
 pub fn put_cell(out: &mut Vec<u8>, previous: ColumnId, cell: Cell<'_>) {
@@ -131,7 +131,7 @@ pub fn put_cell(out: &mut Vec<u8>, previous: ColumnId, cell: Cell<'_>) {
     out.extend_from_slice(cell.bytes);
 }
 
-/// Appends a cell's header: the column gap, length and kind.
+/// Appends a cell's header: the difference between its column id and `previous`, then the value's length and kind.
 #[inline(always)]
 #[expect(clippy::inline_always, reason = "runs for every cell, and the call costs more than the work")]
 pub(crate) fn put_cell_head(out: &mut Vec<u8>, previous: ColumnId, cell: Cell<'_>) {

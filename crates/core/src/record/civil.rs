@@ -1,9 +1,9 @@
 //! Dates and timestamps in ISO form, as PostgreSQL writes them with `DateStyle = 'ISO, YMD'` in UTC.
 //!
-//! This module converts exactly between that text and counts from 2000-01-01, PostgreSQL's own epoch, so that every
-//! value in the engine's range fits in 64 bits. Each parser accepts only what the matching formatter writes. Rejected
-//! values are kept as text, so the round trip never changes a value. The calendar arithmetic follows Howard Hinnant,
-//! "chrono-Compatible Low-Level Date Algorithms".
+//! This module converts exactly between that text and days or microseconds since 2000-01-01, PostgreSQL's own epoch, so
+//! that every value in the engine's range fits in 64 bits. Each parser accepts only what the matching formatter writes.
+//! Rejected values are kept as text, so the round trip never changes a value. The calendar arithmetic follows Howard
+//! Hinnant, "chrono-Compatible Low-Level Date Algorithms".
 
 const DAYS_1970_TO_2000: i64 = 10_957;
 const MICROS_PER_DAY: i64 = 86_400_000_000;
@@ -271,7 +271,8 @@ mod tests {
         fn every_date_round_trips(days in -2_451_545_i32..2_145_031_949) {
             let mut out = Vec::new();
             put_date(&mut out, days);
-            // Years beyond six digits stay text; PostgreSQL's dates reach 5874897 AD.
+            // The parser rejects years with more than six digits, so such dates are stored as text. They can occur,
+            // because PostgreSQL's dates reach 5874897 AD.
             let parsed = parse_date(&out);
             prop_assert!(parsed == Some(days) || (parsed.is_none() && days > 364_000_000));
         }

@@ -21,16 +21,17 @@ const HEX_INLINE_BYTES_MAX: usize = 2 + 2 * VALUE_INLINE_BYTES_MAX;
 /// A value that is too long to be stored inline in its record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LargeValue {
-    /// The id of the blob that replaces it in the record.
+    /// The id of the blob that holds the value. The record stores this id instead of the value.
     pub id: BlobId,
-    /// The range of its bytes in [`Encoded::large_bytes`].
+    /// The range of the value's bytes in [`Encoded::large_bytes`].
     pub span: Range<usize>,
 }
 
-/// One encoded row; borrowed from its encoder until the next one.
+/// One encoded row. It borrows the encoder's buffers, so it is valid only until the next row is started.
 #[derive(Clone, Copy, Debug)]
 pub struct Encoded<'a> {
-    /// The key; for a keyless class, the digest without its ordinal.
+    /// The record's key. For a class without a key, this is only the record's digest, without the ordinal that
+    /// distinguishes duplicate rows.
     pub key: &'a [u8],
     /// The canonical record.
     pub record: &'a [u8],
@@ -38,7 +39,7 @@ pub struct Encoded<'a> {
     pub digest: RecordDigest,
     /// Values that the record stores as blob references.
     pub large: &'a [LargeValue],
-    /// The bytes of those values.
+    /// The concatenated contents of the values listed in `large`.
     pub large_bytes: &'a [u8],
 }
 
@@ -62,7 +63,7 @@ pub struct RecordEncoder {
 }
 
 impl RecordEncoder {
-    /// An encoder for a class; cells are then given in the order of its columns.
+    /// Creates an encoder for a class. Each row's values must be added in the order of the schema's columns.
     pub fn new(ids: IdFunctions, schema: &ClassSchema) -> Self {
         let key_plan = KeyPlan::new(schema);
         let in_key = |id| key_plan.as_ref().is_some_and(|plan| plan.has(id));
@@ -125,7 +126,7 @@ impl RecordEncoder {
         self.put(field.id, CellKind::Canonical, bytes, field.in_key);
     }
 
-    /// Adds a value that carries its own storage class.
+    /// Adds a dynamically typed value, as in SQLite, where each value carries its own type.
     pub fn dynamic(&mut self, index: usize, value: DynamicValue<'_>) {
         let Some(field) = self.fields.get(index) else { return };
         let (id, in_key) = (field.id, field.in_key);
@@ -187,7 +188,8 @@ impl RecordEncoder {
 }
 
 impl Encoded<'_> {
-    /// Appends the row in the format in which scans pass on and spill rows: key, digest, record, large values.
+    /// Serialises the row as key, digest, record and large values. Scans of a source use this format to pass rows on
+    /// and to spill them to disk.
     pub fn put(&self, out: &mut Vec<u8>) {
         put_bytes(out, self.key);
         out.extend_from_slice(self.digest.as_bytes());

@@ -50,12 +50,13 @@ pub enum KeyError {
     /// The key is longer than the format allows.
     #[error("a key has {bytes} bytes, more than the {KEY_BYTES_MAX} that are allowed")]
     TooLong {
-        /// Its length.
+        /// The key's length.
         bytes: usize,
     },
 }
 
-/// The key of a record in a keyless class: the digest and an ordinal among equal records.
+/// The key of a record in a class without key columns: the record's digest, then an ordinal that distinguishes
+/// identical records.
 pub fn keyless_key(digest: RecordDigest, ordinal: u32) -> [u8; 20] {
     let mut key = [0; 20];
     key[..16].copy_from_slice(digest.as_bytes());
@@ -70,7 +71,7 @@ pub struct KeyPlan {
 }
 
 impl KeyPlan {
-    /// The plan of a class, or `None` if it is keyless.
+    /// Creates the plan for computing a class's record keys; `None` if the class has no key columns.
     pub fn new(schema: &ClassSchema) -> Option<Self> {
         let KeySpec::Columns(ids) = &schema.key else { return None };
         let columns = ids.iter().filter_map(|id| schema.column(*id)).map(|column| (column.id, column.codec)).collect();

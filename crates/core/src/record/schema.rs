@@ -41,7 +41,8 @@ pub struct Column {
 pub enum KeySpec {
     /// The values of these columns, in this order.
     Columns(Vec<ColumnId>),
-    /// No key columns: the record digest and an ordinal among equal records serve as the key.
+    /// The class has no key columns. A record's key is its digest, plus an ordinal that distinguishes identical
+    /// records.
     Keyless,
 }
 
@@ -61,8 +62,8 @@ pub struct Reference {
 /// The schema of one class.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClassSchema {
-    /// The class's name in the source, `schema.table` in SQL. A part is quoted as in SQL only if it is empty or
-    /// contains a dot or a quote.
+    /// The class's name in the source, `schema.table` in SQL. The schema or table name is quoted as in SQL only if it
+    /// is empty or contains a dot or a quote.
     pub name: String,
     /// Columns by ascending id.
     pub columns: Vec<Column>,
@@ -76,7 +77,7 @@ pub struct ClassSchema {
     pub dropped_id_max: u32,
 }
 
-/// A schema that can't describe records.
+/// Why a class's schema is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SchemaError {
     /// Column ids are not ascending from 1.
@@ -141,8 +142,8 @@ impl ClassSchema {
         (self.column(id)?.codec == Codec::Text).then_some(id)
     }
 
-    /// The digest that is part of the class root. It covers names, types, codecs and the key, which determine the
-    /// meaning of records. It omits the source's own column numbers, which a restore may change.
+    /// The schema's digest, which is part of the class root. It covers names, types, codecs and the key, which
+    /// determine the meaning of records. It omits the source's own column numbers, which a restore may change.
     pub fn digest(&self, ids: &IdFunctions) -> SchemaDigest {
         let mut text = Vec::new();
         let mut put = |part: &str| crate::codec::put_bytes(&mut text, part.as_bytes());
@@ -162,11 +163,11 @@ impl ClassSchema {
         ids.schema(&text)
     }
 
-    /// Renumbers the columns of a schema freshly read from the source with the ids that they have in `earlier`.
+    /// Gives each column of this newly read schema the id that the column has in the `earlier` schema.
     ///
-    /// Columns are matched by name if the codec is unchanged, and renamed columns by the source's own number. New
-    /// columns get ids that were never used before. The columns are then sorted by id, and the key and references are
-    /// updated.
+    /// Columns are matched by name if the codec is unchanged. Renamed columns are matched by the source's own column
+    /// number. New columns get ids that were never used before. The columns are then sorted by id, and the key and
+    /// references are updated.
     pub fn adopt_ids(&mut self, earlier: &Self) {
         let mut next = earlier.next_column_id();
         let mut taken = BTreeSet::new();

@@ -1,8 +1,8 @@
 //! Codecs: how a column's values are encoded in records.
 //!
 //! A codec converts the source's canonical text to typed bytes if they are smaller and convert back to exactly the same
-//! text. Any other value is kept as text. The codec belongs to the schema, not to the value, except for engines whose
-//! values carry their own storage class.
+//! text. Any other value is kept as text. The codec belongs to the schema, not to the value, except for engines such as
+//! SQLite, in which each value carries its own type.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,13 +22,13 @@ pub enum Codec {
     Uuid,
     /// A timestamp without zone: microseconds since 2000-01-01, 8 bytes, big-endian.
     Timestamp,
-    /// A timestamp shown in UTC with `+00`: as above.
+    /// A timestamp shown in UTC with `+00`: microseconds since 2000-01-01, 8 bytes, big-endian.
     TimestampZone,
     /// A date: days since 2000-01-01, 4 bytes, big-endian.
     Date,
     /// Bytes that the source shows as `\x` and lower-case hexadecimal digits.
     HexBytes,
-    /// A value that carries its own storage class, see [`DynamicValue`].
+    /// A value that carries its own type, as in SQLite; see [`DynamicValue`].
     Dynamic,
 }
 
@@ -46,7 +46,7 @@ pub enum DynamicValue<'a> {
 }
 
 impl<'a> DynamicValue<'a> {
-    /// Appends the stored form: one byte of storage class, then the value.
+    /// Appends the encoded value: a one-byte type tag, then the value itself.
     pub fn encode(self, out: &mut Vec<u8>) {
         match self {
             Self::Integer(value) => {
@@ -68,7 +68,7 @@ impl<'a> DynamicValue<'a> {
         }
     }
 
-    /// Reads the stored form.
+    /// Decodes a value that `encode` wrote.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes, "dynamic value");
         let value = match reader.u8()? {
@@ -98,8 +98,8 @@ impl Codec {
         }
     }
 
-    /// Appends the typed form of a source text and returns true. Returns false and appends nothing if the value must be
-    /// kept as text.
+    /// Converts a value from the source's text to this codec's binary encoding, appends it, and returns true. Returns
+    /// false and appends nothing if the value must be kept as text.
     #[inline]
     pub fn encode(self, text: &[u8], out: &mut Vec<u8>) -> bool {
         match self {
@@ -125,7 +125,7 @@ impl Codec {
         true
     }
 
-    /// Converts a typed form back to the source's text, and appends it.
+    /// Converts a value from this codec's binary encoding back to the source's text, and appends that text.
     pub fn decode(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Malformed> {
         let mut reader = Reader::new(bytes, self.name());
         match self {

@@ -10,7 +10,7 @@ use crate::id::HostGroup;
 pub struct Caps {
     /// The limit for the whole cluster.
     pub runs_max: u32,
-    /// The default limit for each host group.
+    /// The default limit on concurrent runs for each host group (the sources that share a database host).
     pub host_group_runs_max: u32,
     /// Limits that override the default for specific host groups.
     pub host_groups: BTreeMap<HostGroup, u32>,
@@ -21,7 +21,7 @@ pub struct Caps {
 pub enum QueueReason {
     /// The cluster has reached its limit of concurrent runs.
     ClusterFull,
-    /// The source's host group has reached its limit of concurrent runs.
+    /// The sources that share this source's database host have reached their limit of concurrent runs.
     HostGroupFull,
 }
 

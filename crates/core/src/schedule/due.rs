@@ -1,15 +1,15 @@
 //! Whether a source's next run is due according to its schedule, and when it will be.
 //!
-//! Only slots (scheduled times) and their periods are considered here. Windows, blackouts, backoff and concurrency
-//! limits are applied later.
+//! Only the scheduled times, called slots, are considered here. Windows, blackouts, backoff and concurrency limits are
+//! applied later.
 
 use super::readiness::StartReason;
 use super::retry::jitter_s;
 use super::view::{LastRun, Now, RunState, SourceView};
 use crate::contract::Period;
 
-/// Number of slots that are searched for the next due one. After the clock goes back, a slot may already have had its
-/// run.
+/// The number of upcoming scheduled times to examine when looking for the next due run. One is not enough: after the
+/// clock is set back, an upcoming time may already have had its run.
 const SLOTS_AHEAD_MAX: usize = 3;
 
 /// A run that is due.
@@ -33,7 +33,8 @@ pub(super) fn due_now(view: &SourceView, now: &Now) -> Option<DueRun> {
     latest.and_then(|slot| new_period(view, last, slot, now)).or_else(|| retry(view, last, now))
 }
 
-/// The run of a new period, given the latest slot.
+/// Returns the run that is due for `slot`, the most recent scheduled time. Returns `None` if that run has already
+/// started or is not due yet.
 fn new_period(view: &SourceView, last: &LastRun, slot: i64, now: &Now) -> Option<DueRun> {
     let period = Period::of_second(slot);
     if period > last.period {
@@ -48,8 +49,9 @@ fn new_period(view: &SourceView, last: &LastRun, slot: i64, now: &Now) -> Option
     is_again.then(|| DueRun { period: last.period.following(), attempt: 1, due: slot, reason: StartReason::Slot })
 }
 
-/// The earliest time at which a slot can start a run again, after the clock was set back to before a source's last
-/// period. Waiting half of the shortest gap between slots keeps the slot that has just run from running twice.
+/// The earliest time at which scheduled runs resume after the clock was set back to before the source's last run. Runs
+/// resume half of the schedule's shortest interval after that run started, so that the run is not repeated straight
+/// away.
 fn resume_after_clock_reset(view: &SourceView, last: &LastRun, now: &Now) -> Option<i64> {
     let half_s = view.terms.recurrence().gaps_s().0 / 2;
     now.wall_second_of(last.started).checked_add(half_s)
@@ -93,7 +95,8 @@ fn next_slot(view: &SourceView, last: &LastRun, now: &Now) -> Option<i64> {
     pending.into_iter().chain(ahead).min().map(|due| due.max(second))
 }
 
-/// The periods that passed without a run: the first, the latest, and their number.
+/// The scheduled runs that were missed since the last run: the first missed period, the latest missed period, and the
+/// count.
 pub(super) fn missed(view: &SourceView, now: &Now) -> Option<(Period, Period, u64)> {
     let (recurrence, last) = (view.terms.recurrence(), view.last_run.as_ref()?);
     let slot = recurrence.latest(now.second()).filter(|slot| Period::of_second(*slot) > last.period)?;

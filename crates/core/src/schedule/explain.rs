@@ -9,7 +9,7 @@ use super::view::{Now, SourceView};
 use crate::id::SourceId;
 use crate::time::WallTime;
 
-/// The explanation for one source.
+/// Why a source's backup is or is not running, and when its next run can start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
     /// The source.
@@ -21,7 +21,7 @@ pub struct Explanation {
     pub next_start: Option<WallTime>,
     /// How overdue the source is.
     pub debt: Option<OverdueTime>,
-    /// Periods that passed without a run since the last one.
+    /// The number of scheduled runs that were missed since the last run.
     pub missed_count: u64,
 }
 
@@ -42,7 +42,7 @@ pub enum ScheduleReason {
     NotDue,
     /// The last attempt failed, or the agent requested a delay.
     BackOff,
-    /// A run is due, but no window is open.
+    /// A run is due, but the current time is outside the policy's run windows.
     OutsideWindows,
     /// A run is due, but a blackout is in effect.
     Blackout,

@@ -12,7 +12,8 @@ use crate::contract::Period;
 use crate::id::SourceId;
 use crate::time::WallTime;
 
-/// The longest time for which a plan stays valid, because the wall clock may be set at any moment without notice.
+/// The longest time before the scheduler must plan again. The limit is needed because the wall clock may be changed at
+/// any moment, and the scheduler is not notified.
 pub const WAKE_MS_MAX: u64 = 60_000;
 
 /// The runs to start, and the status to report.
@@ -24,8 +25,8 @@ pub struct Plan {
     pub queue: Vec<Queued>,
     /// Manual runs that are refused.
     pub refused: Vec<Refused>,
-    /// Sources with periods that passed without a run. They are listed in every plan until the next run starts, so
-    /// counters should be updated only at that start.
+    /// Sources that have missed scheduled runs. Every plan lists such a source until its next run starts. To avoid
+    /// counting a miss twice, update counters only when that run starts.
     pub missed: Vec<Missed>,
     /// Sources whose newest snapshot is older than their RPO, the most overdue relative to the RPO first.
     pub debts: Vec<OverdueTime>,
@@ -40,13 +41,13 @@ pub struct Plan {
 pub struct StartRun {
     /// The source.
     pub source: SourceId,
-    /// The run's period.
+    /// The schedule period that the run belongs to.
     pub period: Period,
-    /// The attempt number within the period, from 1.
+    /// The attempt number within the run's schedule period: 1 for the first attempt, higher for retries.
     pub attempt: u32,
     /// When the run became due.
     pub due: WallTime,
-    /// Why it starts.
+    /// Why the run starts.
     pub reason: StartReason,
 }
 
@@ -55,9 +56,9 @@ pub struct StartRun {
 pub struct Queued {
     /// The source.
     pub source: SourceId,
-    /// Its position in the queue, from 1.
+    /// The source's position in the queue, from 1.
     pub position: u32,
-    /// The limit that it is waiting for.
+    /// The concurrency limit that keeps the source from starting.
     pub because: QueueReason,
 }
 
@@ -70,14 +71,14 @@ pub struct Refused {
     pub refusal: Refusal,
 }
 
-/// Periods without a run. They are not run later; the next run replaces them.
+/// The scheduled runs that a source has missed. They are not made up later; the next run replaces them all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Missed {
     /// The source.
     pub source: SourceId,
-    /// The first missed period.
+    /// The schedule period of the first missed run.
     pub first: Period,
-    /// The latest missed period.
+    /// The schedule period of the latest missed run.
     pub latest: Period,
     /// The number of missed periods.
     pub count: u64,
@@ -94,7 +95,8 @@ pub struct OverdueTime {
     pub rpo_s: u64,
     /// Failures since the last success.
     pub failures: u32,
-    /// Whether no run has ever succeeded. The age then counts from the source's registration.
+    /// Whether no run has ever succeeded. If so, the time since the source's registration is used in place of the
+    /// newest snapshot's age.
     pub is_unprotected: bool,
 }
 
@@ -103,18 +105,19 @@ pub struct OverdueTime {
 pub struct Overrun {
     /// The source.
     pub source: SourceId,
-    /// The run's period.
+    /// The schedule period that the run belongs to.
     pub period: Period,
-    /// The run's attempt.
+    /// The run's attempt number, from 1.
     pub attempt: u32,
-    /// Seconds beyond `run_minutes_max`.
+    /// The seconds by which the run has exceeded the policy's `run_minutes_max`.
     pub over_s: u64,
 }
 
-/// Computes a plan. The order of `sources` does not matter, except that the later of two views of one source is used.
+/// Decides which runs to start now. The order of `sources` does not matter, except that the later entry is used if a
+/// source appears twice.
 ///
-/// The caller must write the starts to the log before carrying them out, and then plan again with views that include
-/// them.
+/// The caller must record the planned runs in the Raft log before starting them. It must then plan again, with
+/// `sources` updated to show those runs.
 pub fn plan<'a>(now: Now, sources: impl Iterator<Item = &'a SourceView>, caps: &Caps) -> Plan {
     let views: BTreeMap<SourceId, &SourceView> = sources.map(|view| (view.source, view)).collect();
     let mut plan = Plan { next_wake_ms: WAKE_MS_MAX, ..Plan::default() };
@@ -152,7 +155,8 @@ pub(super) fn debt(view: &SourceView, now: &Now) -> Option<OverdueTime> {
 }
 
 impl Plan {
-    /// Adds a source's overdue time, overrun and missed periods to the plan, whether or not it starts.
+    /// Records in the plan whether a source is overdue, has a run that is taking too long, or has missed scheduled
+    /// runs. This applies whether or not the plan starts a run for the source.
     fn report(&mut self, view: &SourceView, now: &Now) {
         self.debts.extend(debt(view, now));
         if let Some(run) = view.running() {

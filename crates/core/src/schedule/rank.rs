@@ -1,13 +1,13 @@
 //! The order in which ready sources start when there are more than the concurrency limits allow.
 //!
-//! 1. Sources that have not started for [`STARVING_MS`] beyond their RPO, the longest first. This prevents starvation,
-//!    however overdue other sources are.
+//! 1. Sources that have not started a run for their RPO plus [`STARVING_MS`], the longest-waiting first. This prevents
+//!    starvation, however overdue other sources are.
 //! 2. Manual runs.
 //! 3. The most overdue relative to the RPO; then the highest priority, the longest time without a start, and the lowest
 //!    id.
 //!
-//! Here, overdue time counts from the last start if that is later than the last snapshot. Otherwise a source that
-//! always fails would always be the most overdue, and would be tried before all those that could succeed.
+//! Here, overdue time counts from the start of the last run if that is later than the last snapshot. Otherwise a source
+//! that always fails would always be the most overdue, and would be tried before all those that could succeed.
 
 use std::cmp::{Ordering, Reverse};
 
@@ -15,8 +15,8 @@ use super::readiness::StartReason;
 use super::view::{Now, SourceView};
 use crate::id::SourceId;
 
-/// A source is starving once the time since its last start exceeds its RPO by this much. It then goes ahead of all
-/// sources that are not starving.
+/// A source is starving once the time since its last run started exceeds its RPO by this much. It then goes ahead of
+/// all sources that are not starving.
 pub const STARVING_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// A source's sort key in the queue. The smallest starts first.
@@ -48,7 +48,8 @@ impl Rank {
 
 impl Ord for Rank {
     fn cmp(&self, other: &Self) -> Ordering {
-        // Compare the two fractions by cross-multiplication. Both factors have 64 bits, so the products fit.
+        // Compare the two sources' ratios of overdue time to RPO by cross-multiplication. Both factors have 64 bits, so
+        // the products fit.
         let share = |a: &Self, b: &Self| u128::from(a.debt_ms) * u128::from(b.rpo_ms);
         let rest = |rank: &Self| (Reverse(rank.priority), Reverse(rank.idle_ms), rank.source);
         (other.starving_ms, other.is_manual)

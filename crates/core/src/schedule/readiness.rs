@@ -1,5 +1,5 @@
-//! Decides whether one source is ready, is waiting, or has a request that is refused. Concurrency limits are applied
-//! later.
+//! Decides whether one source is ready to run, must wait, or has a manual run request that must be refused. Concurrency
+//! limits are applied later.
 
 use super::due::{DueRun, due_now, next_due};
 use super::retry::hold_ms;

@@ -9,7 +9,7 @@ use super::view::{Now, SourceView};
 use crate::contract::{Period, ValidatedPolicy};
 use crate::id::SourceId;
 
-/// Domain separators that keep a period's start jitter independent of its retry jitter.
+/// Hash domain separators that make a run's start jitter independent of the jitter in its retry backoff.
 const LABEL_JITTER: u8 = 1;
 const LABEL_BACKOFF: u8 = 2;
 
@@ -23,7 +23,7 @@ fn spread(source: SourceId, period: Period, label: u8, attempt: u32, most: u64) 
     most.checked_add(1).map_or(0, |count| hasher.finish() % count)
 }
 
-/// Seconds after its scheduled time at which a period is due.
+/// The pseudo-random delay, in seconds, between a run's scheduled time and the time at which it becomes due.
 pub(super) fn jitter_s(view: &SourceView, period: Period) -> i64 {
     let most = u64::from(view.terms.contract().jitter_s);
     i64::try_from(spread(view.source, period, LABEL_JITTER, 0, most)).unwrap_or(0)
@@ -41,8 +41,8 @@ pub fn backoff_ms(terms: &ValidatedPolicy, source: SourceId, period: Period, att
 
 /// Milliseconds until a source may be attempted again.
 ///
-/// The backoff of a failed run also delays the next period, so that a source that fails immediately does not get ahead
-/// of all others at each scheduled time.
+/// The backoff of a failed run also delays the next scheduled run. Otherwise a source that always fails immediately
+/// would get ahead of all other sources at each scheduled time.
 pub(super) fn hold_ms(view: &SourceView, now: &Now) -> u64 {
     let backoff = view.last_run.and_then(|run| match run.state {
         RunState::Failed { ended } => Some(ended.after(backoff_ms(&view.terms, view.source, run.period, run.attempt))),

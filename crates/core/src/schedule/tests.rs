@@ -56,7 +56,8 @@ fn period(text: &str) -> Period {
     Period::of_second(second(text))
 }
 
-/// A source whose last run started on time at `slot` and succeeded, relative to `noon`.
+/// A source whose last run started at the scheduled time `slot` and succeeded. Its cluster times assume that the
+/// current time is `noon()`.
 fn backed_up(id: u8, contract: &BackupPolicy, slot: &str) -> SourceView {
     let ago_ms = u64::try_from(noon().wall.0 / 1000 - second(slot) * 1000).unwrap();
     let started = ClusterTimeMs(noon().accrued.0 - ago_ms);
@@ -76,7 +77,7 @@ fn start_of(view: &SourceView, now: Now) -> Option<StartRun> {
     plan_one(view, now).start.first().copied()
 }
 
-/// Records a start as the catalogue would.
+/// Records the start of a run in `view`, as the coordinator's catalog would.
 fn begin(view: &mut SourceView, start: StartRun, now: Now) {
     let StartRun { period, attempt, .. } = start;
     view.last_run = Some(LastRun { period, attempt, started: now.accrued, state: RunState::Running });

@@ -13,7 +13,7 @@ pub use crate::id::HostGroup;
 pub struct Now {
     /// Cluster time, for durations.
     pub accrued: ClusterTimeMs,
-    /// The wall clock, for calendars.
+    /// The wall clock, for evaluating scheduled times, run windows and blackouts.
     pub wall: WallTime,
 }
 
@@ -40,7 +40,7 @@ fn micros(ms: u64) -> i64 {
     i64::try_from(ms).unwrap_or(i64::MAX).saturating_mul(1000)
 }
 
-/// The catalogue's state of one source.
+/// The scheduler's input for one source: its policy and run history, from the coordinator's catalog.
 #[derive(Clone, Debug)]
 pub struct SourceView {
     /// The source.
@@ -51,7 +51,7 @@ pub struct SourceView {
     pub terms: Arc<ValidatedPolicy>,
     /// Whether the source is active, paused or disabled.
     pub standing: SourceStatus,
-    /// When the source was registered. Until its first success, its age counts from here.
+    /// When the source was registered. Until a run succeeds, the RPO is measured from this time.
     pub registered: ClusterTimeMs,
     /// The newest protected, complete snapshot.
     pub last_success: Option<LastSuccess>,
@@ -85,14 +85,14 @@ pub struct LastSuccess {
     pub cut_wall: WallTime,
 }
 
-/// A run that was started.
+/// A source's most recently started run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastRun {
-    /// Its period.
+    /// The schedule period that the run belongs to.
     pub period: Period,
-    /// The attempt number within the period, from 1.
+    /// The attempt number within the run's schedule period: 1 for the first attempt, higher for retries.
     pub attempt: u32,
-    /// When it started.
+    /// When the run started.
     pub started: ClusterTimeMs,
     /// The run's outcome so far.
     pub state: RunState,
@@ -140,7 +140,7 @@ impl SourceView {
         now.accrued.since(self.last_success.map_or(self.registered, |success| success.cut))
     }
 
-    /// Milliseconds since the last start, or since registration if that is later.
+    /// Milliseconds since the source's last run started, or since the source was registered if that is later.
     pub(super) fn idle_ms(&self, now: &Now) -> u64 {
         now.accrued.since(self.last_run.map_or(self.registered, |run| run.started.max(self.registered)))
     }

@@ -1,10 +1,10 @@
 //! Authenticated encryption under a data key: AES-256-GCM.
 //!
-//! BLAKE3 suite: the nonce is the 12-byte big-endian part number, and is not stored. FIPS suite: the cryptographic
-//! module generates the nonce, which is stored before the ciphertext. In both suites, the part number is also in the
-//! associated data.
+//! The messages encrypted under one key, such as a pack's frames, are numbered *parts*. BLAKE3 suite: the nonce is the
+//! 12-byte big-endian part number, and is not stored. FIPS suite: the cryptographic module generates the nonce, which
+//! is stored before the ciphertext. In both suites, the part number is also in the associated data.
 //!
-//! Invariant: a data key is generated inside a writer, which numbers its parts and is consumed when the pack ends.
+//! Invariant: a data key is generated inside a pack writer, which numbers its parts and is consumed when the pack ends.
 //! Writers and unwrapping return only an [`OpeningKey`], which no writer accepts. So a key never encrypts two
 //! plaintexts under one nonce.
 
@@ -26,7 +26,7 @@ impl OpeningKey {
         Self(bytes)
     }
 
-    /// The secret, only for wrapping or transferring the key.
+    /// Returns the raw key bytes. Use them only to wrap or transfer the key.
     pub const fn expose(&self) -> &[u8; 32] {
         &self.0
     }
@@ -40,7 +40,7 @@ pub(crate) const fn aead_overhead(profile: CipherSuite) -> usize {
     }
 }
 
-/// The cipher of one data key.
+/// An AES-256-GCM cipher that is initialised with one data key.
 pub(crate) enum Aead {
     Counter(LessSafeKey),
     Random(RandomizedNonceKey),
@@ -57,7 +57,8 @@ impl Aead {
         })
     }
 
-    /// Encrypts `plaintext` as part `number` and appends the result.
+    /// Encrypts `plaintext` and appends the result. `number` must be unique per key, because it is the nonce in the
+    /// BLAKE3 suite.
     pub(crate) fn seal_append(
         &self,
         number: u64,
@@ -89,7 +90,7 @@ impl Aead {
         Ok(())
     }
 
-    /// Decrypts part `number` in place.
+    /// Decrypts `sealed` in place. `number` must be the value that was passed to `seal_append`.
     pub(crate) fn open<'a>(
         &self,
         number: u64,

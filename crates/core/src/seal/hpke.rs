@@ -17,7 +17,7 @@ use super::SealError;
 use crate::digest::CipherSuite;
 use crate::entropy::{Entropy, random_array};
 
-/// The id of HKDF-SHA256 in the registry of KDFs.
+/// The id of HKDF-SHA256 in HPKE's registry of key derivation functions (RFC 9180).
 const KDF_ID: u16 = 0x0001;
 /// Length of private keys in both key-encapsulation mechanisms.
 const PRIVATE_LEN: usize = 32;
@@ -76,7 +76,7 @@ pub fn open(
     Suite::of(profile).open(private, info, aad, sealed)
 }
 
-/// One combination of algorithms.
+/// An HPKE cipher suite: the key encapsulation mechanism and the AEAD algorithm.
 #[derive(Clone, Copy)]
 struct Suite {
     kem: Kem,
@@ -137,7 +137,8 @@ impl Suite {
         Ok(bytes)
     }
 
-    /// RFC 9180 §5.1 for `mode_base`, where the pre-shared key and its id are empty.
+    /// Derives the AEAD key and nonce from the shared secret. Follows RFC 9180 §5.1 for `mode_base`, where the
+    /// pre-shared key and its id are empty.
     fn key_schedule(self, shared: &[u8; 32], info: &[u8]) -> Result<(LessSafeKey, Nonce), SealError> {
         let suite = self.id();
         let mut context = vec![0];
@@ -173,8 +174,8 @@ impl Kem {
         }
     }
 
-    /// RFC 9180 §7.1.3. For P-256, derives candidates until one is a valid scalar; the chance of a retry is below
-    /// 2^-32.
+    /// Derives a key pair from `ikm`, as in RFC 9180 §7.1.3. For P-256, derives candidates until one is a valid scalar;
+    /// the chance of a retry is below 2^-32.
     fn derive_key_pair(self, ikm: &[u8; 32]) -> Result<KeyPair, SealError> {
         let suite = self.suite_id();
         let prk = Zeroizing::new(labelled_extract(&suite, &[], "dkp_prk", ikm));
@@ -206,7 +207,8 @@ impl Kem {
         Ok(public.as_ref().to_vec())
     }
 
-    /// The common part of Encap and Decap: derives the shared secret from the key exchange and its context.
+    /// The common part of RFC 9180's `Encap` and `Decap`: derives the shared secret from the key exchange and its
+    /// context.
     fn shared_secret(
         self,
         private: &[u8],
@@ -234,7 +236,8 @@ impl Kem {
     }
 }
 
-/// `LabeledExtract`: HKDF-Extract is HMAC under the salt, and a missing salt is 32 zero bytes.
+/// RFC 9180's `LabeledExtract`. HKDF-Extract is computed as an HMAC keyed with the salt, and an empty salt is replaced
+/// by 32 zero bytes.
 fn labelled_extract(suite: &[u8], salt: &[u8], label: &str, ikm: &[u8]) -> [u8; 32] {
     let key = hmac::Key::new(hmac::HMAC_SHA256, if salt.is_empty() { &[0; 32] } else { salt });
     let mut context = hmac::Context::with_key(&key);
@@ -246,7 +249,7 @@ fn labelled_extract(suite: &[u8], salt: &[u8], label: &str, ikm: &[u8]) -> [u8; 
     prk
 }
 
-/// `LabeledExpand` into `out`.
+/// RFC 9180's `LabeledExpand`: fills `out` with HKDF-Expand output.
 fn labelled_expand(suite: &[u8], prk: &[u8; 32], label: &str, info: &[u8], out: &mut [u8]) -> Result<(), SealError> {
     struct Len(usize);
     impl hkdf::KeyType for Len {

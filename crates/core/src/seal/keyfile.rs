@@ -8,8 +8,8 @@
 //! ```
 //!
 //! `sealed` is the master key, encrypted under the key derived from the passphrase. `check` is a hash over all other
-//! fields, so that a corrupt file and a wrong passphrase give different errors. `key_id` distinguishes a wrong file
-//! from both.
+//! fields, so that a corrupt file and a wrong passphrase give different errors. `key_id` detects a third case: the file
+//! is intact, but holds a different key than the expected one.
 
 use std::num::NonZeroU32;
 
@@ -30,7 +30,8 @@ use crate::merkle::labelled_hash;
 const FORMAT: &str = "strongroom key file";
 const VERSION: u64 = 1;
 const CONTEXT: &[u8] = b"strongroom v1 key file";
-/// Cost limits, so that a hostile file can't demand more memory than a host can spare, or days of work.
+/// Limits on the key derivation parameters, so that a hostile key file can't demand more memory than a host can spare,
+/// or days of work.
 const MEMORY_KIB_MAX: u32 = 1 << 20;
 const PASSES_MAX: u32 = 64;
 const LANES_MAX: u32 = 16;
@@ -56,8 +57,8 @@ pub enum PassphraseCost {
 }
 
 impl PassphraseCost {
-    /// The cost for new key files: the second recommendation of RFC 9106 §4 (64 MiB, three passes, four lanes), or
-    /// 600,000 PBKDF2 iterations.
+    /// The key derivation cost for new key files: the second recommendation of RFC 9106 §4 (64 MiB, three passes, four
+    /// lanes), or 600,000 PBKDF2 iterations.
     pub const fn standard(profile: CipherSuite) -> Self {
         match profile {
             CipherSuite::Blake3 => Self::Argon2id { memory_kib: 64 * 1024, passes: 3, lanes: 4 },
@@ -214,7 +215,7 @@ impl MasterKey {
         Self { key: HostKey::new(profile, *bytes), bytes }
     }
 
-    /// The key as a cipher.
+    /// The master key as a `HostKey`, which provides the methods to encrypt and decrypt.
     pub const fn key(&self) -> &HostKey {
         &self.key
     }

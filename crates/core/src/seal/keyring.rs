@@ -1,10 +1,10 @@
 //! The keyring of a home domain: its epochs and the id keys of its sources, as one small document.
 //!
 //! The keyring is stored as `keys/<domain>.keyring` in every depot that holds the domain's packs, and is replaced
-//! atomically by a durable rename. Each epoch's private key is wrapped once per recovery jurisdiction (and for escrow),
-//! bound to the domain, epoch, public key and jurisdiction. Each source's id key is encrypted with HPKE to an epoch's
-//! public key, bound to the domain and source, so an agent needs only public keys to register a source. Public signing
-//! keys are not encrypted, so heads can be verified without any secret.
+//! atomically by a durable rename. Each epoch's private key is wrapped once per recovery jurisdiction (and for escrow).
+//! Each wrap is bound to the domain, epoch, public key and jurisdiction. Each source's id key is encrypted with HPKE to
+//! an epoch's public key, bound to the domain and source, so an agent needs only public keys to register a source.
+//! Public signing keys are not encrypted, so manifest heads can be verified without any secret.
 //!
 //! Epochs and sources are never removed, because packs are immutable. Wraps are replaced only by a newer signed
 //! revision (`signed.rs`), and a revocation adds an epoch (`succession.rs`).
@@ -53,7 +53,7 @@ pub enum KeyringError {
         /// What is wrong.
         what: &'static str,
     },
-    /// No epoch has a wrap that this key service made.
+    /// The given recovery key has not wrapped the private key of any epoch in this keyring.
     #[error("the {kind} key {id} can't decrypt any epoch of this keyring")]
     WrongKey {
         /// The kind of service that was tried.
@@ -61,7 +61,7 @@ pub enum KeyringError {
         /// The name of the key that was tried.
         id: String,
     },
-    /// The source was never registered here.
+    /// The source is not registered in this keyring.
     #[error("source {source_id} is not in the keyring")]
     UnknownSource {
         /// The requested source.
@@ -99,11 +99,11 @@ impl KeyringError {
     }
 }
 
-/// A key service, and the jurisdiction for which it provides recovery.
+/// A recovery key's service, and the jurisdiction in which that key is used to restore.
 pub struct Recovery<'a> {
     /// The recovery jurisdiction, as policies name it; `escrow` for an offline key.
     pub jurisdiction: &'a str,
-    /// The service.
+    /// The service that holds the recovery key.
     pub service: &'a dyn KeyService,
 }
 
@@ -140,7 +140,8 @@ struct Source {
     endorsements: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
-/// The keys needed to encrypt for a domain and, together with a key service, to decrypt.
+/// A home domain's public keys and wrapped private keys. The keyring alone is enough to encrypt; decryption also needs
+/// a recovery key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keyring {
     profile: CipherSuite,
@@ -246,7 +247,8 @@ impl Keyring {
         wraps.iter().map(|wrap| (wrap.jurisdiction.as_str(), &wrap.service, wrap.service_id.as_str())).collect()
     }
 
-    /// Registers a source: its id key, encrypted to the newest epoch, and the key that verifies its heads.
+    /// Registers a source. Stores its id key, encrypted to the newest epoch's public key, and the public key that
+    /// verifies its manifest heads.
     pub fn register_source(
         &mut self,
         source: SourceId,
@@ -322,12 +324,13 @@ impl Keyring {
     /// Unwraps the private key of every epoch that this key service can decrypt. Returns [`KeyringError::WrongKey`] if
     /// no wrap names the service.
     ///
-    /// A depot or an agent may have added wraps, so a wrap that fails to decrypt is an error only if all of them fail.
-    /// An unreachable service is an immediate error.
+    /// A depot or an agent may have added invalid wraps. A wrap that fails to decrypt is therefore skipped, and its
+    /// error is returned only if no wrap decrypts. An unreachable service is an immediate error.
     pub fn open(&self, service: &dyn KeyService) -> Result<OpenKeyring, KeyringError> {
         let (kind, id) = (service.kind(), service.id());
         let wraps = || self.epochs.iter().flat_map(|epoch| &epoch.wraps);
-        // A provider's key can have another name here than in the keyring, such as the address of a replica.
+        // A provider's key can be configured under a name that the keyring doesn't list, such as the address of a
+        // replica. In that case, try every wrap made by this kind of provider.
         let is_named = kind == ServiceKind::key_file() || wraps().any(|wrap| wrap.is_by(&kind, &id));
         let is_candidate = |wrap: &&Wrap| wrap.service == kind && (wrap.service_id == id || !is_named);
         let (mut epochs, mut failure, mut key, mut is_marked) = (BTreeMap::new(), None, None, false);
@@ -352,7 +355,8 @@ impl Keyring {
         Ok(opened)
     }
 
-    /// An epoch's private key, and whether it was wrapped for a signed keyring.
+    /// Decrypts a wrap. Returns the epoch's private key, and whether the wrap contains `SIGNED_MARK`, which shows that
+    /// it was made for a signed keyring.
     fn open_wrap(
         &self,
         service: &dyn KeyService,
@@ -393,7 +397,7 @@ impl Keyring {
     }
 }
 
-/// Unwraps a secret that the keyring lists under the name `id`.
+/// Unwraps a secret from the keyring. `id` is the name of the wrapping key, as the keyring lists it.
 fn unwrap_listed(
     service: &dyn KeyService,
     id: &str,
@@ -408,7 +412,7 @@ fn unwrap_listed(
 pub struct OpenKeyring {
     epochs: BTreeMap<KeyId, EpochPrivateKey>,
     key: KeyInfo,
-    /// Whether the wrap was made for a signed keyring.
+    /// Whether any decrypted wrap contained `SIGNED_MARK`. If so, the keyring must have a signature.
     is_marked: bool,
 }
 

@@ -1,7 +1,7 @@
 //! The keys that wrap data keys: the epoch keys of a home domain, and the key of one host.
 //!
-//! A data key is wrapped once, when its pack is started, and the header that carries the wrap never changes. The
-//! plaintext [`KeyId`] beside it distinguishes a wrong key from corruption.
+//! A data key is wrapped once, when its pack is started, and the header that carries the wrap never changes. The header
+//! also has the wrapping key's [`KeyId`] in plaintext, so that a reader can distinguish a wrong key from corruption.
 
 use std::fmt;
 
@@ -36,9 +36,9 @@ impl fmt::Display for EpochNumber {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum WrapKind {
-    /// By HPKE to an epoch's public key.
+    /// The data key is encrypted with HPKE to an epoch's public key.
     Epoch = 1,
-    /// By AES-256-GCM under a host-bound key.
+    /// The data key is encrypted with AES-256-GCM under a host key.
     Host = 2,
 }
 
@@ -56,14 +56,14 @@ impl WrapKind {
 /// A wrapped data key, with plaintext fields that identify the key that unwraps it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WrappedKey {
-    /// How it is wrapped.
+    /// Whether an epoch key or a host key wraps the data key.
     pub kind: WrapKind,
-    /// The epoch; 0 under a host key.
+    /// The epoch whose key wraps the data key; 0 if a host key wraps it.
     pub epoch: EpochNumber,
-    /// The key that unwraps it.
+    /// The id of the epoch key or host key that unwraps the data key.
     pub key_id: KeyId,
-    /// The encapsulated key and ciphertext, or the nonce and ciphertext padded with zeros: 80 bytes, or 113 in the FIPS
-    /// suite.
+    /// For an epoch key, the HPKE encapsulated key and the ciphertext. For a host key, the nonce and the ciphertext,
+    /// padded with zeros. The length is 80 bytes, or 113 in the FIPS suite.
     pub bytes: Vec<u8>,
 }
 
@@ -100,7 +100,7 @@ impl EpochPublicKey {
         self.epoch
     }
 
-    /// The key's id in headers.
+    /// The id by which the headers of encrypted files refer to this key.
     pub const fn id(&self) -> KeyId {
         self.id
     }
@@ -130,7 +130,7 @@ impl EpochPrivateKey {
         Ok(Self { public: EpochPublicKey::new(profile, epoch, pair.public)?, private: pair.private })
     }
 
-    /// A private key that was unwrapped, with the public key that the keyring states for it.
+    /// Combines an unwrapped private key with the epoch's public key from the keyring.
     pub(crate) fn from_parts(public: EpochPublicKey, private: &[u8]) -> Result<Self, SealError> {
         let private = private.try_into().map_err(|_| SealError::BadKey { what: "an epoch's private key" })?;
         Ok(Self { public, private: Zeroizing::new(private) })
@@ -141,7 +141,7 @@ impl EpochPrivateKey {
         &self.public
     }
 
-    /// The private key, only for wrapping by key services.
+    /// Exposes the private key's bytes. Use this only to have a key service wrap the key.
     pub(crate) const fn expose(&self) -> &Zeroizing<[u8; 32]> {
         &self.private
     }
@@ -152,7 +152,7 @@ impl EpochPrivateKey {
     }
 }
 
-/// The domain separation label that precedes a server's address in the hash.
+/// The domain separation label that precedes a database server's address when it is hashed into a `HostGroup`.
 const HOST_GROUP: &[u8] = b"strongroom v1 host group\0";
 
 /// The key of one host, which encrypts its local snapshot cache and its spooled data keys.
@@ -170,7 +170,7 @@ impl HostKey {
         Self { profile, id: short_id(check), key: Zeroizing::new(bytes) }
     }
 
-    /// The key's id in headers.
+    /// The id by which the headers of encrypted files refer to this key.
     pub const fn id(&self) -> KeyId {
         self.id
     }
@@ -180,8 +180,9 @@ impl HostKey {
         self.profile
     }
 
-    /// The host group of a database server, from its normalised address. Sources on the same server get the same id
-    /// from this host. Without the key, the address can't be recovered from the id, even by guessing addresses.
+    /// Hashes a database server's normalised address into a `HostGroup` id. Under one host key, all sources on the same
+    /// server get the same id. Without the host key, the address can't be recovered from the id, even by guessing
+    /// addresses.
     pub fn host_group(&self, server: &str) -> HostGroup {
         let hash = KeyedHash::new(self.profile, &self.key).digest(&[HOST_GROUP, server.as_bytes()].concat());
         let [id @ .., _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _] = hash;
@@ -235,9 +236,9 @@ impl HostKey {
 /// The key that a new pack is encrypted for.
 #[derive(Clone, Copy)]
 pub enum Recipient<'a> {
-    /// A home domain, by the public key of its newest epoch.
+    /// The public key of a home domain's newest epoch.
     Epoch(&'a EpochPublicKey),
-    /// This host.
+    /// This host's key.
     Host(&'a HostKey),
 }
 
@@ -250,7 +251,8 @@ impl Recipient<'_> {
         }
     }
 
-    /// The plaintext fields of the wrap. They are needed before wrapping, because the wrap is bound to them.
+    /// The plaintext fields that identify this key in a `WrappedKey`. They are needed before the data key is wrapped,
+    /// because the wrap authenticates them.
     pub(crate) const fn address(&self) -> (WrapKind, EpochNumber, KeyId) {
         match self {
             Self::Epoch(key) => (WrapKind::Epoch, key.epoch, key.id),

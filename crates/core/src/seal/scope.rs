@@ -12,7 +12,7 @@ pub struct Scope {
     pub profile: CipherSuite,
     /// The domain whose keys encrypt the data.
     pub domain: DomainId,
-    /// Production, test, and so on.
+    /// The hash of the source's environment name, such as production or test.
     pub environment: EnvironmentHash,
     /// The hash of the text that names the locations in which the data may be stored.
     pub places: PlacesHash,
@@ -32,7 +32,7 @@ impl Scope {
     /// Length of [`Self::encode`].
     pub(crate) const LEN: usize = 1 + DomainId::LEN + EnvironmentHash::LEN + PlacesHash::LEN;
 
-    /// Appends the fixed-length form that associated data begins with.
+    /// Appends the scope's fixed-length encoding, which forms the start of a ciphertext's associated data.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.push(profile_byte(self.profile));
         out.extend_from_slice(&self.domain.0);
@@ -41,7 +41,7 @@ impl Scope {
     }
 }
 
-/// The cipher suite's number in the formats.
+/// The byte that identifies a cipher suite in the storage formats.
 pub(crate) const fn profile_byte(profile: CipherSuite) -> u8 {
     match profile {
         CipherSuite::Blake3 => 1,

@@ -1,7 +1,7 @@
 //! Keys for data that a process spills to disk and reads back itself.
 //!
-//! A scratch key exists in one process only and is never stored. The caller must give each encrypted part a unique
-//! number.
+//! A scratch key exists in one process only and is never stored. The caller must give each encrypted chunk of data a
+//! unique number.
 
 use zeroize::{Zeroize as _, Zeroizing};
 
@@ -25,12 +25,14 @@ impl ScratchKey {
         Ok(Self(aead))
     }
 
-    /// Encrypts part `number` and appends the result. The number must not have been used with this key before.
+    /// Encrypts a chunk of data and appends the result to `out`. `number` identifies the chunk, and must not have been
+    /// used with this key before.
     pub fn seal(&self, number: u64, plaintext: &[u8], out: &mut Vec<u8>) -> Result<(), SealError> {
         self.0.seal_append(number, AAD, plaintext, out)
     }
 
-    /// Decrypts part `number` in place, and returns the length of the plaintext at the start of the buffer.
+    /// Decrypts in place the chunk that was encrypted with `number`, and returns the length of the plaintext at the
+    /// start of the buffer.
     pub fn open(&self, number: u64, sealed: &mut [u8]) -> Result<usize, SealError> {
         let plain = self.0.open(number, AAD, sealed, WHAT)?;
         Ok(plain.len())

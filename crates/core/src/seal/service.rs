@@ -1,4 +1,4 @@
-//! Key services: the providers that hold the key that wraps the epochs' private keys.
+//! Key services. Each holds a recovery key, and uses it to wrap the epochs' private keys.
 //!
 //! A key file, a PKCS#11 token, Vault transit, AWS KMS and Azure Key Vault can all wrap a short secret bound to a
 //! context, and unwrap it. Only these two operations are required, so the key itself never has to leave a token.
@@ -17,7 +17,7 @@ use crate::error::Code;
 pub struct ServiceKind(pub String);
 
 impl ServiceKind {
-    /// A key file beside the room.
+    /// The kind for a recovery key that is stored in a local key file.
     pub fn key_file() -> Self {
         Self("key-file".into())
     }
@@ -34,7 +34,8 @@ pub trait KeyService: Send + Sync {
     /// The kind of service.
     fn kind(&self) -> ServiceKind;
 
-    /// The name of the key within its kind. Each wrap records the name of the key that made it.
+    /// The name that identifies this key among the keys of the same kind of service. Each wrap records the name of the
+    /// wrapping key.
     fn id(&self) -> String;
 
     /// Wraps a secret; only the same context unwraps it.
@@ -43,8 +44,8 @@ pub trait KeyService: Send + Sync {
     /// Unwraps a secret that this key wrapped.
     fn unwrap(&self, context: &[u8], wrapped: &[u8]) -> Result<Zeroizing<Vec<u8>>, KeyServiceError>;
 
-    /// Unwraps a secret that a keyring lists under this key's name. If the name is an alias, it may point to another
-    /// key by now.
+    /// Unwraps a secret that, according to a keyring, was wrapped by a key with this key's name. If the name is an
+    /// alias, it may have been pointed to another key since the secret was wrapped.
     fn unwrap_named(&self, context: &[u8], wrapped: &[u8]) -> Result<Zeroizing<Vec<u8>>, KeyServiceError> {
         self.unwrap(context, wrapped)
     }

@@ -83,7 +83,7 @@ impl VerifyingKey {
         self.profile
     }
 
-    /// A public key: 32 bytes, or an uncompressed point of 65 bytes.
+    /// Creates a key from its bytes: 32 bytes for Ed25519, or an uncompressed point of 65 bytes for P-256.
     pub fn new(profile: CipherSuite, bytes: Vec<u8>) -> Result<Self, SealError> {
         let len = match profile {
             CipherSuite::Blake3 => 32,
@@ -95,7 +95,7 @@ impl VerifyingKey {
         Ok(Self { profile, id: public_key_id(profile, &bytes), bytes })
     }
 
-    /// The key's id in heads.
+    /// The id by which manifest heads refer to this key.
     pub const fn id(&self) -> KeyId {
         self.id
     }

@@ -19,7 +19,7 @@ const ALL_PRESENT: u8 = 1;
 const ALL_CANONICAL: u8 = 2;
 const ONE_LENGTH: u8 = 4;
 
-/// Values up to this length are copied with a fixed length, which avoids a call to `memcpy`.
+/// A value up to this length is copied as a chunk of constant size, which avoids a call to `memcpy`.
 const SHORT_VALUE_BYTES: usize = 32;
 
 #[derive(Default)]
@@ -30,7 +30,7 @@ struct ColumnBuffer {
     values: Vec<u8>,
 }
 
-/// Turns records into blocks; reuses its buffers.
+/// Encodes records as blocks, which store the values column by column. The buffers are reused between blocks.
 #[derive(Default)]
 pub struct BlockWriter {
     columns: Vec<ColumnBuffer>,
@@ -171,7 +171,7 @@ impl<'a> Column<'a> {
         Ok(Self { id, presence, kinds, lengths, values, at: 0 })
     }
 
-    /// Appends the next record's cell in this column, if the record has one, and then sets `previous` to this column's
+    /// If the next record has a cell in this column, appends that cell to `out` and sets `previous` to this column's
     /// id.
     #[inline]
     fn put_next(&mut self, record: usize, previous: &mut ColumnId, out: &mut Vec<u8>) -> Result<(), Malformed> {
@@ -200,8 +200,8 @@ impl<'a> Column<'a> {
     }
 }
 
-/// Reads a block's columns, and calls `take` with each one and the number of bytes after it. Returns the number of
-/// records.
+/// Reads a block's columns. Calls `take` with each column and the number of bytes left in `reader` after that column.
+/// Returns the number of records.
 fn read_columns<'a>(reader: &mut Reader<'a>, mut take: impl FnMut(Column<'a>, usize)) -> Result<usize, Malformed> {
     let records = reader.bounded(LEAF_RECORDS_MAX as u64)?;
     let count = reader.bounded(RECORD_COLUMNS_MAX as u64)?;
@@ -217,7 +217,8 @@ fn read_columns<'a>(reader: &mut Reader<'a>, mut take: impl FnMut(Column<'a>, us
     Ok(records)
 }
 
-/// Reads a block and calls `take` with the byte range of each column's values. `end` is the offset of the reader's end.
+/// Reads a block and calls `take` with the byte range of each column's values. The ranges are offsets into an enclosing
+/// buffer, in which the reader's input ends at offset `end`.
 pub(super) fn value_ranges(
     reader: &mut Reader<'_>,
     end: usize,
@@ -246,7 +247,7 @@ pub fn read_block(
     Ok(())
 }
 
-/// Appends the next record, which is at position `at`.
+/// Reassembles the next record from `columns` and appends it to `out`. `at` is the record's index in the block.
 fn put_record(columns: &mut [Column<'_>], at: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
     let mut previous = ColumnId(0);
     for column in columns {

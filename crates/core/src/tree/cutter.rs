@@ -1,8 +1,8 @@
 //! Chooses borders: where one part (leaf or node) of a tree ends and the next begins.
 //!
-//! For a target size T, a part ends at the item with the smallest keyed hash among those that would give the part
-//! between T/2 and 3T/2 items. No border is forced by a size limit, so a change moves only nearby borders. If fewer
-//! than 3T/2 items remain, they all form the last part, so an append changes only that part.
+//! For a target size T, a part holds between T/2 and 3T/2 items. Within that window, the part ends at the item with the
+//! smallest keyed hash. No border is forced by a size limit, so a change moves only nearby borders. If fewer than 3T/2
+//! items remain, they all form the last part, so an append changes only that part.
 
 use std::collections::VecDeque;
 
@@ -11,7 +11,7 @@ struct Item<T> {
     value: T,
 }
 
-/// Splits an ordered stream of items into parts.
+/// Splits an ordered stream of items into groups, each of which becomes one tree leaf or node.
 pub struct Cutter<T> {
     shortest: usize,
     longest: usize,
@@ -19,25 +19,26 @@ pub struct Cutter<T> {
 }
 
 impl<T> Cutter<T> {
-    /// Creates a cutter with a target of `target` items per part.
+    /// Creates a cutter with a target of `target` items per leaf or node.
     pub fn new(target: u32) -> Self {
         let target = target.max(2) as usize;
         Self { shortest: target / 2, longest: target + target / 2, waiting: VecDeque::with_capacity(target * 2) }
     }
 
-    /// Adds the next item with its border hash. Returns a part when the window is full.
+    /// Adds the next item, with the hash by which borders are chosen. Once enough items are buffered to choose a
+    /// border, returns the items of the completed leaf or node.
     #[inline]
     pub fn push(&mut self, hash: u64, value: T) -> Option<Vec<T>> {
         self.waiting.push_back(Item { hash, value });
         (self.waiting.len() >= self.longest).then(|| self.cut())
     }
 
-    /// The number of buffered items that are not in a part yet.
+    /// The number of buffered items that are not yet assigned to a leaf or node.
     pub fn waiting(&self) -> usize {
         self.waiting.len()
     }
 
-    /// Returns the last part, if any items remain.
+    /// Returns the remaining items, if any, which form the last leaf or node.
     pub fn finish(self) -> Option<Vec<T>> {
         (!self.waiting.is_empty()).then(|| self.waiting.into_iter().map(|item| item.value).collect())
     }

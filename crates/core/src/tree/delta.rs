@@ -1,4 +1,4 @@
-//! Delta forms of leaves: the changes since an earlier generation.
+//! Delta forms of leaves: the changes since an earlier generation (version) of the leaf, called the *base*.
 //!
 //! A change to the same columns of nearly every record is stored once, as a *sweep*. Any other changed record is stored
 //! as operations on its columns. Strings that differ only in the middle are spliced, so changing one member of a JSON
@@ -28,26 +28,26 @@ use crate::record::KeyError;
 use super::block::{BlockWriter, read_block};
 use super::leaf::{Leaf, LeafBuilder, LeafContext, Packed};
 
-/// For a key that is in both leaves: its position in the base, and its position in the new leaf.
+/// The positions of one key in two versions of a leaf: first in the delta's base, then in the new leaf.
 type Pair = (usize, usize);
 
 /// The header of a delta.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeltaHead {
-    /// The generation of the part, at least 1.
+    /// The version number of the leaf or node, counted from its last full form. It is at least 1.
     pub generation: u32,
-    /// The id prefix by which the base is looked up.
+    /// The id prefix of the earlier leaf or node to which the delta applies.
     pub base: Hint,
 }
 
 impl DeltaHead {
-    /// Appends the head.
+    /// Appends the encoded delta header to `out`.
     pub(super) fn put(self, out: &mut Vec<u8>) {
         put_varint(out, u64::from(self.generation));
         out.extend_from_slice(self.base.as_bytes());
     }
 
-    /// Reads the head of any delta form.
+    /// Reads the header of a leaf delta or a node delta.
     pub fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let generation = u32::try_from(reader.varint()?).map_err(|_| reader.malformed())?;
         if generation == 0 {
@@ -94,7 +94,8 @@ pub fn put_delta(
     Ok(())
 }
 
-/// The per-record operations that turn the base, after the sweep, into the leaf.
+/// Computes the per-record operations that turn the records of `base` into those of `leaf`. The sweep (the operations
+/// common to all records) must already have been applied to `base`.
 fn changes(base: &Leaf, leaf: &Leaf, both: &[Pair]) -> Result<Positions, Malformed> {
     let mut changed = Positions::default();
     let mut found = Vec::new();
@@ -180,7 +181,8 @@ fn read_changed(reader: &mut Reader<'_>, base: &Leaf) -> Result<Vec<(usize, Vec<
     Ok(changed)
 }
 
-/// Iterates over the base's records that were not removed, each with its new contents if it changed.
+/// Iterates over the records of `base` that the delta does not remove. Yields each record's position, and its new
+/// contents if the delta changes it.
 fn survivors<'a>(
     base: &'a Leaf,
     gone: &'a [usize],

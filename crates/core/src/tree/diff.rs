@@ -1,8 +1,8 @@
 //! Compares two trees of one class, in time proportional to their difference.
 //!
-//! At each level, parts whose ids occur in both trees are skipped. A key is in exactly one leaf of a tree, so a key in
-//! a leaf that only one tree has can't also be in a shared leaf. Comparing the remaining leaves is therefore exact.
-//! They are split into key ranges (*stretches* in function names), which can be compared in parallel.
+//! At each level, the nodes or leaves whose ids occur in both trees are skipped. A key is in exactly one leaf of a
+//! tree, so no key is in both a skipped leaf and a remaining leaf. Comparing the remaining leaves is therefore exact.
+//! The remaining leaves are split into key ranges (*stretches* in function names), which can be compared in parallel.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;
@@ -27,7 +27,7 @@ pub enum Change<'a> {
     Added(&'a [u8]),
     /// Only in the earlier tree.
     Removed(&'a [u8]),
-    /// In both, with different contents: earlier, later.
+    /// The record is in both trees with different contents. Holds the earlier contents, then the later contents.
     Changed(&'a [u8], &'a [u8]),
 }
 
@@ -129,8 +129,8 @@ fn expand<S: PartSource>(
     Ok(children)
 }
 
-/// Compares the records in a key range and calls `visit` with each difference. One reader serves both trees, since a
-/// leaf of the earlier tree is often the base of its successor.
+/// Compares the records in a key range and calls `visit` with each difference. One reader serves both trees, because a
+/// leaf of the later tree is often stored as a delta against a leaf of the earlier tree.
 pub fn diff_stretch<S: PartSource>(
     reader: &mut TreeReader<'_, S>,
     stretch: &KeyRange<'_>,
@@ -172,7 +172,7 @@ impl<'a> RecordCursor<'a> {
         Self { leaves, leaf: Arc::new(Leaf::default()), at: 0 }
     }
 
-    /// Skips the records before `from`. Only the first leaf can have any.
+    /// Skips the records whose keys are less than `from`. Only the cursor's first leaf can contain such records.
     fn skip_below<S: PartSource>(
         &mut self,
         from: &[u8],

@@ -24,7 +24,7 @@ const KEY_BYTES_USUAL: usize = 20;
 /// The information about a class that is needed to compute keys and digests from records.
 #[derive(Clone)]
 pub struct LeafContext {
-    /// The id functions of the source.
+    /// The source's keyed hash functions, which compute ids and digests.
     pub ids: IdFunctions,
     /// How keys are computed; `None` for a keyless class.
     pub key_plan: Option<KeyPlan>,
@@ -200,7 +200,7 @@ impl Leaf {
         Err(low)
     }
 
-    /// The id.
+    /// Computes the leaf's id from its keys and record digests.
     pub fn id(&self, ids: &IdFunctions) -> LeafId {
         leaf_id(ids, self.keys.iter().zip(self.digests.iter().copied()))
     }
@@ -229,7 +229,8 @@ impl Leaf {
         }
         let first_ordinal = reader.varint()?;
         let records = block_records(&reader)?;
-        // Records need more space than the block, because each cell has its own header.
+        // Reserve extra space: decoded records are larger than their columnar block, because each decoded cell has its
+        // own header.
         let room = Leaf::with_capacity(records, records * KEY_BYTES_USUAL, body.len() + body.len() / 4);
         let mut builder = LeafBuilder::new(context, first_ordinal, room);
         let mut failed = None;
@@ -244,7 +245,8 @@ impl Leaf {
         Ok(builder.finish()?)
     }
 
-    /// The ordinal of the first record among equal records; 0 if the class has a key.
+    /// The ordinal of the leaf's first record. A keyless class numbers identical records with ordinals, to give each a
+    /// distinct key. Returns 0 if the class has a key.
     pub(super) fn first_ordinal(&self, context: &LeafContext) -> u64 {
         if context.key_plan.is_some() {
             return 0;
@@ -253,7 +255,8 @@ impl Leaf {
     }
 }
 
-/// Calls `take` with the byte range of each column's values in a full form that is stored at offset `start`.
+/// Calls `take` with the byte range of each column's values in `body`, a leaf's full form. The ranges are offsets into
+/// an enclosing buffer, in which `body` begins at `start`.
 pub(crate) fn column_values(body: &[u8], start: usize, take: impl FnMut(Range<usize>)) -> Result<(), Malformed> {
     let mut reader = Reader::new(body, "full leaf");
     let (_generation, _first_ordinal) = (reader.varint()?, reader.varint()?);
@@ -279,7 +282,7 @@ pub(super) struct LeafBuilder<'a> {
 }
 
 impl<'a> LeafBuilder<'a> {
-    /// `room` is an empty, preallocated leaf.
+    /// Creates a builder that adds records to `room`, which must be an empty, preallocated leaf.
     pub(super) fn new(context: &'a LeafContext, first_ordinal: u64, room: Leaf) -> Self {
         Self { context, leaf: room, key: Vec::new(), next_ordinal: first_ordinal }
     }

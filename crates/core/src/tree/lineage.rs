@@ -1,12 +1,13 @@
 //! Lineage: which earlier generation (version) of a leaf or node its delta is based on.
 //!
-//! The base of generation n is n with its lowest non-zero base-4 digit reduced by one. So a chain has at most three
-//! deltas per digit, and a delta repeats the changes of only a few generations. A part that is stored in full restarts
-//! at generation 0.
+//! The base of generation n is n with its lowest non-zero base-4 digit reduced by one. So reading generation n takes at
+//! most three deltas per digit of n, and a delta repeats the changes of only a few generations. A leaf or node that is
+//! stored in full restarts at generation 0.
 
 use super::params::PartId;
 
-/// The generation against which generation `n` is stored. Generation 0 is always full.
+/// The generation (version) of a leaf or node on which the delta of generation `n` is based. Returns `None` for
+/// generation 0, which is always stored in full.
 pub const fn base_generation(n: u32) -> Option<u32> {
     if n == 0 {
         return None;
@@ -18,14 +19,14 @@ pub const fn base_generation(n: u32) -> Option<u32> {
     Some(n - digit)
 }
 
-/// A part's current generation, and the earlier generations that later ones may use as their base.
+/// The current generation (version) of a leaf or node, and the earlier generations on which future deltas may be based.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lineage {
     generations: Vec<(u32, PartId)>,
 }
 
 impl Lineage {
-    /// A part stored in full.
+    /// The lineage of a leaf or node that is stored in full, which makes it generation 0.
     pub fn full(id: PartId) -> Self {
         Self { generations: vec![(0, id)] }
     }
@@ -36,37 +37,38 @@ impl Lineage {
             .then_some(Self { generations })
     }
 
-    /// Generations, newest first.
+    /// The number and id of each listed version of the leaf or node, newest first.
     pub fn generations(&self) -> &[(u32, PartId)] {
         &self.generations
     }
 
-    /// The newest generation.
+    /// The number of the newest version of the leaf or node.
     pub fn generation(&self) -> u32 {
         self.generations.first().map_or(0, |(generation, _)| *generation)
     }
 
-    /// The newest id.
+    /// The id of the newest version of the leaf or node.
     pub fn id(&self) -> Option<PartId> {
         self.generations.first().map(|(_, id)| *id)
     }
 
-    /// The next generation and the id of its base; `None` if the lineage does not include that base.
+    /// The number of the next generation, and the id of the earlier generation on which its delta must be based.
+    /// Returns `None` if the lineage does not list that earlier generation.
     pub fn next_base(&self) -> Option<(u32, PartId)> {
         let next = self.generation().checked_add(1)?;
         let base = base_generation(next)?;
         self.generations.iter().find(|(generation, _)| *generation == base).map(|(_, id)| (next, *id))
     }
 
-    /// The lineage of a part that has returned to the content of a listed generation, so that nothing needs to be
-    /// stored.
+    /// Rewinds the lineage to the listed generation with this id, if there is one. This is for a leaf or node that has
+    /// returned to earlier contents, so that nothing new needs to be stored.
     pub fn back_to(&self, id: PartId) -> Option<Self> {
         let at = self.generations.iter().position(|(_, known)| *known == id)?;
         self.generations.get(at..).map(|kept| Self { generations: kept.to_vec() })
     }
 
-    /// The lineage after the next generation is stored as a delta. Generations that no later one can use as a base are
-    /// dropped.
+    /// Returns the lineage with `id` added as the next generation, stored as a delta. Drops the generations on which no
+    /// future delta can be based.
     #[must_use]
     pub fn extend(&self, id: PartId) -> Self {
         let next = self.generation() + 1;

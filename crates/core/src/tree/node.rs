@@ -22,25 +22,25 @@ use super::params::PartId;
 /// One child of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Child {
-    /// The first key in its subtree.
+    /// The first key in the child's subtree.
     pub first_key: Key,
-    /// Its id.
+    /// The id of the child node or leaf.
     pub id: PartId,
-    /// The number of records in its subtree.
+    /// The number of records in the child's subtree.
     pub records: u64,
 }
 
-/// A complete node.
+/// An inner tree node with its complete list of children, as opposed to a delta.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// Its level, at least 1.
+    /// The node's height above the leaves, at least 1.
     pub level: u8,
-    /// Its children in the order of their first keys.
+    /// The node's children, in the order of their first keys.
     pub children: Vec<Child>,
 }
 
 impl Node {
-    /// The id.
+    /// Computes the node's id from its level and children.
     pub fn id(&self, ids: &IdFunctions) -> NodeId {
         let mut message = vec![self.level];
         for child in &self.children {

@@ -1,4 +1,4 @@
-//! The parameters of one class's tree, and the class root that binds them.
+//! The parameters of one class's tree, and the class root, whose digest covers those parameters.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,13 +7,13 @@ use crate::digest::IdFunctions;
 use crate::id::{ClassRoot, LeafId, NodeId, SchemaDigest};
 use crate::limits::{LEAF_BYTES_TARGET, LEAF_RECORDS_TARGET_MAX, LEAF_RECORDS_TARGET_MIN, NODE_CHILDREN_TARGET};
 
-/// The target sizes of a tree's parts, fixed at a class's first capture. Only trees with equal parameters can be
-/// compared.
+/// The target sizes of a tree's leaves and nodes, fixed when the class is first backed up. Only trees with equal
+/// parameters can be compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeParams {
     /// The target number of records per leaf. A leaf holds between half and one and a half times as many.
     pub leaf_records_target: u32,
-    /// The target number of children per inner node, with the same tolerance.
+    /// The target number of children per inner node. A node has between half and one and a half times as many.
     pub node_children_target: u32,
 }
 
@@ -36,13 +36,14 @@ impl TreeParams {
             && self.node_children_target <= 4096
     }
 
-    /// The target size of parts at a level.
+    /// The target number of records per leaf if `level` is 0, and otherwise of children per node.
     pub const fn target(self, level: u8) -> u32 {
         if level == 0 { self.leaf_records_target } else { self.node_children_target }
     }
 }
 
-/// The id of a part without its kind: a leaf at level 0, a node above.
+/// The id of a tree leaf or an inner node. The id does not say which: that follows from the tree level, where 0 means a
+/// leaf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct PartId(pub [u8; 32]);
 
@@ -58,18 +59,18 @@ impl From<NodeId> for PartId {
     }
 }
 
-/// The top of a class's tree. A class without records has none.
+/// The topmost node of a class's tree, or its only leaf. A class without records has no `Top`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Top {
-    /// 0 if the top is a leaf.
+    /// The height of the topmost node above the leaves; 0 if the tree is a single leaf.
     pub level: u8,
-    /// Its id.
+    /// The id of the topmost node or leaf.
     pub id: PartId,
     /// The number of records in the tree.
     pub records: u64,
 }
 
-/// The root of a class. Two captures have the same root if and only if their records and schemas are equal.
+/// The root of a class. Two backups of the class have the same root if and only if their records and schemas are equal.
 pub fn class_root(ids: &IdFunctions, params: TreeParams, schema: &SchemaDigest, top: Option<Top>) -> ClassRoot {
     let mut message = Vec::with_capacity(128);
     put_varint(&mut message, u64::from(params.leaf_records_target));

@@ -1,13 +1,14 @@
 //! Reads trees: resolves ids to verified leaves and nodes.
 //!
 //! The reader requests stored forms from a [`PartSource`] by *hint*, the first six bytes of an id, and follows delta
-//! chains. It accepts a part only if the id recomputed from its contents is the id in its parent. The base of a delta
-//! must be a full form, or the delta of exactly the generation that the lineage rule gives. So chains terminate. A part
-//! whose content returns to an earlier state has many forms under one hint, but is still read along a single chain.
+//! chains. It accepts a leaf or node only if the id recomputed from its contents is the id in its parent. The base of a
+//! delta must be a full form, or a delta of exactly the generation that `base_generation` returns. That generation is
+//! always lower, so delta chains terminate. A leaf or node whose content returns to an earlier state has many forms
+//! under one hint, but is still read along a single chain.
 //!
 //! Anyone who can write to a depot can add forms under any hint. So forms are loaded one at a time and each is released
-//! before the next, and every search is bounded. Memory use is limited to a part, its base and one or two frames,
-//! regardless of what the depot stores.
+//! before the next, and every search is bounded. Memory use is limited to one leaf or node, its base and one or two
+//! pack frames, regardless of what the depot stores.
 
 mod search;
 
@@ -27,7 +28,7 @@ use super::params::{PartId, Top};
 use search::Search;
 
 impl PartId {
-    /// The id prefix by which packs index the part.
+    /// The id prefix by which packs index the leaf or node.
     pub fn hint(&self) -> Hint {
         Hint(self.0.first_chunk().copied().unwrap_or_default())
     }
@@ -36,7 +37,7 @@ impl PartId {
 /// A record's leaf, and its position there.
 pub type Found = (Arc<Leaf>, usize);
 
-/// The bytes of one object, borrowed from its frame.
+/// The bytes of one stored object, borrowed from the pack frame that contains the object.
 #[derive(Clone, Debug)]
 pub struct Body {
     frame: Arc<Frame>,
@@ -58,42 +59,42 @@ impl Deref for Body {
     }
 }
 
-/// One stored form of a part.
+/// One stored encoding of a tree leaf or node: either full or a delta.
 #[derive(Clone, Debug)]
 pub struct Form {
-    /// Whether it is a delta.
+    /// Whether the form is a delta rather than a full form.
     pub delta: bool,
-    /// Its body.
+    /// The form's encoded bytes.
     pub body: Body,
 }
 
-/// A source of stored forms: a depot, or the agent's local snapshot cache.
+/// Provides the stored forms of tree leaves and nodes, from a depot or from the agent's local snapshot cache.
 pub trait PartSource {
     /// The error for a form that can't be read.
     type Error;
     /// The location of a form.
     type Place;
 
-    /// The locations of the node forms (if `inner`) or leaf forms with this hint, cheapest to try first. They may
-    /// include forms of other parts.
+    /// The locations of the forms stored under the id prefix `hint`, cheapest to try first. `inner` selects nodes
+    /// rather than leaves. The result may include forms of other leaves or nodes with the same prefix.
     fn places(&self, hint: Hint, inner: bool) -> Result<Vec<Self::Place>, Self::Error>;
 
     /// The form at a location; `None` if it is a leaf where a node was requested, or the reverse.
     fn form(&self, place: &Self::Place, inner: bool) -> Result<Option<Form>, Self::Error>;
 }
 
-/// A part that can't be read.
+/// Why a tree leaf or node can't be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError<E> {
-    /// The source of forms failed.
+    /// The `PartSource` failed to read stored data.
     #[error(transparent)]
     Source(E),
-    /// No stored form yields the part.
+    /// No stored form decodes to the leaf or node with the requested id.
     #[error("no stored form yields the {kind} {id}: {reason}")]
     Missing {
         /// Leaf or node.
         kind: &'static str,
-        /// Its id.
+        /// The id of the missing leaf or node.
         id: String,
         /// Why the last form was rejected, or that no form exists.
         reason: String,
@@ -106,10 +107,11 @@ pub enum ReadError<E> {
     },
 }
 
-/// The number of cached leaves. A leaf is often the base of the next one that is requested.
+/// The maximum number of cached leaves. The cache helps because the next requested leaf is often a delta against a
+/// recently read leaf.
 const RECENT_LEAVES: usize = 48;
 
-/// Reads the parts of one class's tree. One reader serves one thread.
+/// Reads the leaves and nodes of one class's tree. One reader serves one thread.
 pub struct TreeReader<'a, S> {
     source: &'a S,
     context: LeafContext,
@@ -118,7 +120,7 @@ pub struct TreeReader<'a, S> {
 }
 
 impl<'a, S: PartSource> TreeReader<'a, S> {
-    /// A reader over stored forms.
+    /// Creates a reader that loads leaves and nodes from `source`.
     pub const fn new(source: &'a S, context: LeafContext) -> Self {
         Self { source, context, recent: VecDeque::new(), nodes_read: Cell::new(0) }
     }
@@ -128,7 +130,7 @@ impl<'a, S: PartSource> TreeReader<'a, S> {
         self.nodes_read.get()
     }
 
-    /// The id functions in use.
+    /// The keyed hash functions with which the reader recomputes ids.
     pub const fn ids(&self) -> &IdFunctions {
         &self.context.ids
     }

@@ -1,6 +1,6 @@
 //! Builds the inner levels of a tree from a stream of leaves.
 //!
-//! Memory use is one window of children per level, regardless of the size of the class.
+//! Each level buffers only enough children to decide where its next node ends, regardless of the size of the class.
 
 use crate::digest::IdFunctions;
 
@@ -31,12 +31,12 @@ impl<'a> NodeBuilder<'a> {
         Self { ids, params, levels: Vec::new() }
     }
 
-    /// Adds the next leaf. Calls `emit` with each node that this completes, and its id.
+    /// Adds the next leaf. Calls `emit` with the id and contents of each node that becomes complete as a result.
     pub fn push_leaf<E>(&mut self, leaf: Child, emit: &mut impl FnMut(PartId, Node) -> Result<(), E>) -> Result<(), E> {
         self.push(0, leaf, emit)
     }
 
-    /// Completes all levels and returns the top; `None` if there were no leaves.
+    /// Completes all levels and returns the tree's topmost node or only leaf; `None` if there were no leaves.
     pub fn finish<E>(mut self, emit: &mut impl FnMut(PartId, Node) -> Result<(), E>) -> Result<Option<Top>, E> {
         let mut below = 0;
         while let Some(level) = self.levels.get_mut(below) {

@@ -1,4 +1,5 @@
-//! Tests that the forms of leaves and nodes round-trip, and that a reader never returns anything but the stored part.
+//! Tests that the forms of leaves and nodes round-trip, and that a reader never returns anything but the leaf or node
+//! that was stored.
 
 mod memory;
 
@@ -86,7 +87,8 @@ fn delta_bytes(context: &LeafContext, base: &Leaf, leaf: &Leaf, generation: u32,
     out
 }
 
-/// Builds a delta that applies a sweep to all records of its base, and adds a block of new records.
+/// Builds a delta that applies the encoded operations in `sweep` to all records of its base, and adds a block of new
+/// records.
 fn hostile_delta(sweep: &[u8], block: &[u8]) -> Vec<u8> {
     let head = [1, 0, 0, 0, 0, 0, 0, 0];
     let nothing_gone_or_changed = [0, 0];
@@ -226,7 +228,7 @@ fn node(keys: &[u16]) -> Node {
     Node { level: 1, children: keys.iter().map(child).collect() }
 }
 
-/// Stored forms by hint, each in a frame of its own.
+/// An in-memory store of leaf and node forms, indexed by id prefix. Each form is in a pack frame of its own.
 #[derive(Default)]
 struct Stored {
     forms: BTreeMap<(Hint, bool), Vec<Form>>,
@@ -261,7 +263,7 @@ impl PartSource for Stored {
 #[test]
 fn a_delta_chain_is_resolved_even_if_hints_collide() {
     let context = LeafContext::new(ids(), &schema(true));
-    // Most days return to the content of day 9, so that many forms share one hint.
+    // On most simulated days the leaf returns to its contents of day 9, so that many stored forms share one id prefix.
     let day = |n: i64| {
         let name = |id| format!("n{}", if id % 9 == n { n + 1 } else { 0 });
         leaf(&context, true, &(0..50).map(|id| (id, (Some(name(id)), None))).collect())

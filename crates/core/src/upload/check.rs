@@ -43,7 +43,7 @@ impl PackCheckError {
 pub struct PackCheck {
     pack: PackId,
     source: Option<SourceId>,
-    /// Bytes that remain before the trailing root.
+    /// The number of bytes still expected before the Merkle root at the end of the pack.
     content_left: u64,
     /// Buffers the first bytes until there are enough for a header.
     head: Vec<u8>,
@@ -82,7 +82,8 @@ impl PackCheck {
         if root == MerkleRoot(stated) { Ok(root) } else { Err(PackCheckError::Root) }
     }
 
-    /// Parses the header once it is complete. It names the hash function, and is itself covered by the hash.
+    /// Buffers `content` until the pack header is complete, then parses the header. Hashing can't start earlier,
+    /// because the header names the hash function. The hash also covers the header.
     fn begin(&mut self, content: &[u8]) -> Result<(), PackCheckError> {
         self.head.extend_from_slice(content);
         if self.head.len() < PackHeader::LEN_MAX && self.content_left > 0 {

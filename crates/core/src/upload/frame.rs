@@ -14,7 +14,7 @@ use crate::seal::SIGNATURE_LEN;
 /// The maximum data in one frame: large enough that header overhead is negligible, and small enough that other frames
 /// never wait long.
 pub const DATA_BYTES_MAX: usize = 256 * 1024;
-/// The maximum number of packs listed in one frame: 256 GiB of full packs.
+/// The maximum number of packs listed in one frame. That many full packs hold 256 GiB.
 pub const PACKS_NAMED_MAX: usize = 4_096;
 /// The maximum length of an error message.
 const MESSAGE_BYTES_MAX: usize = 1_024;
@@ -33,7 +33,7 @@ pub struct FrameHead {
 impl FrameHead {
     /// The length of a header.
     pub const LEN: usize = 5;
-    /// The kind of [`ToDepot::Data`].
+    /// The frame type byte of [`ToDepot::Data`].
     const DATA: u8 = 4;
 
     /// The header of a data frame with `len` bytes, at most [`DATA_BYTES_MAX`].
@@ -65,9 +65,9 @@ pub struct Opening {
     pub source: SourceId,
     /// The upload's id at the coordinator.
     pub upload: UploadId,
-    /// The epoch under which the upload commits.
+    /// The upload epoch under which the upload commits at the coordinator. This is not a key epoch.
     pub epoch: u64,
-    /// The sequence number of the newest snapshot that the new ones build on; 0 for none.
+    /// The sequence number of the newest snapshot on which the uploaded snapshots are based; 0 if there is none.
     pub base: u64,
 }
 
@@ -89,7 +89,7 @@ pub enum ToDepot {
     Open(Opening),
     /// Queries how much of each pack the depot has. Each pack is given with its Merkle root.
     Ask(Vec<(PackId, MerkleRoot)>),
-    /// An object follows in [`ToDepot::Data`], from this offset to its end.
+    /// Announces an object. Its bytes, from `offset` to its end, follow in [`ToDepot::Data`] frames.
     Begin {
         /// The object.
         object: Object,
@@ -107,9 +107,9 @@ pub enum ToDepot {
 /// How much of a pack a depot holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holding {
-    /// All of it, durably.
+    /// The depot has stored the whole pack durably.
     Whole,
-    /// This many bytes from the start, possibly zero.
+    /// The depot has this many bytes from the start of the pack, possibly zero.
     Part(u64),
 }
 
@@ -121,7 +121,7 @@ pub enum ToAgent {
         /// Whether the depot has everything that the base snapshot needs.
         has_base: bool,
     },
-    /// The response to [`ToDepot::Ask`], in the same order.
+    /// The response to [`ToDepot::Ask`]: how much the depot has of each pack, in the order of the query.
     Holds(Vec<Holding>),
     /// The object is durable.
     Kept(Object),

@@ -7,12 +7,13 @@
 //! ```
 //!
 //! This state machine decides what to send back, and when: an object is acknowledged only once it is durable, and a
-//! receipt is signed only over complete packs. It buffers no data: its driver writes each frame's bytes before passing
+//! receipt is signed only over complete packs. It buffers no data: its caller writes each frame's bytes before passing
 //! in the next frame.
 //!
 //! A broken connection may still look healthy to the depot, and may still deliver frames. The agent's newest connection
-//! therefore wins: if it begins or queries an object that an older connection carries, the older one is closed. A pack
-//! has the same bytes whichever connection delivers it, so bytes that were already received are skipped.
+//! therefore wins: if the newer connection begins or queries an object that an older connection is transferring, the
+//! older connection is closed. A pack has the same bytes whichever connection delivers it, so bytes that were already
+//! received are skipped.
 
 use std::collections::VecDeque;
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -28,7 +29,8 @@ use crate::seal::SIGNATURE_LEN;
 pub const LANES_MAX: usize = 16;
 /// The maximum number of pending requests per connection.
 const PENDING_REQUESTS_MAX: usize = 16;
-/// The maximum number of objects without a receipt in one upload. The sender requests a receipt before reaching it.
+/// The maximum number of objects without a receipt in one upload. The sender requests a receipt before reaching this
+/// limit.
 const OBJECTS_MAX: usize = 4 * PACKS_NAMED_MAX;
 /// The maximum number of partly received objects, including those left by broken connections. Each holds a file open.
 const IN_PROGRESS_MAX: usize = 4 * LANES_MAX;
@@ -49,7 +51,7 @@ pub struct TransferId(pub u64);
 pub enum Found {
     /// The pack is not stored with the requested root, or belongs to another source.
     Nothing,
-    /// An interrupted upload left this many of the pack's first bytes, which is less than its length.
+    /// The depot has only this many bytes from the start of the pack, left by an interrupted upload.
     Part(u64),
     /// The pack is complete, and belongs to the upload's source.
     Whole(MerkleRoot),
@@ -66,7 +68,7 @@ pub enum Event {
     Lost(LaneId),
     /// The result of [`Effect::Look`].
     Looked(PackId, Found),
-    /// An object is durable. A pack comes with the root over its ciphertext.
+    /// An object was stored durably. For a pack, the event includes the Merkle root of its ciphertext.
     Kept(TransferId, Option<MerkleRoot>),
     /// An object can't be stored.
     Failed(TransferId, Code, String),
@@ -74,10 +76,10 @@ pub enum Event {
     Signed(LaneId, Result<[u8; SIGNATURE_LEN], (Code, String)>),
 }
 
-/// An action for the receiver's driver to perform.
+/// An action that the `Receiver` state machine asks its caller to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Look up a pack that has this root.
+    /// Look up how much the depot stores of the pack with this id and Merkle root.
     Look(PackId, MerkleRoot),
     /// Prepare to store an object.
     Begin {
@@ -87,7 +89,7 @@ pub enum Effect {
         object: Object,
         /// The object's length.
         bytes: u64,
-        /// The number of bytes to keep from an earlier transfer: those of a [`Found::Part`], or 0.
+        /// The number of bytes to keep from an earlier transfer: the length reported in [`Found::Part`], or 0.
         kept: u64,
     },
     /// Append bytes to the object.
@@ -107,7 +109,7 @@ pub enum Effect {
 /// The state of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ObjectState {
-    /// A lookup is in progress.
+    /// The depot is looking up whether it already stores the pack.
     LookingUp,
     Absent,
     /// The first bytes are stored, and no transfer is in progress.
@@ -137,7 +139,7 @@ struct Arrival {
     object: Object,
     /// Bytes that are still to come on this connection.
     left: u64,
-    /// How many of those bytes are already stored, and will be skipped.
+    /// How many of the bytes still to come are already stored, and will be skipped.
     known: u64,
 }
 
@@ -160,7 +162,7 @@ pub struct Receiver {
     has_base: bool,
     lanes: BTreeMap<LaneId, Lane>,
     objects: BTreeMap<Object, ObjectState>,
-    /// Number of lookups in progress.
+    /// The number of pack lookups (`Effect::Look`) whose result has not arrived yet.
     pending_lookups: usize,
     intakes: u64,
     refused: Option<Code>,
@@ -206,7 +208,7 @@ impl Receiver {
         self.lanes.is_empty()
     }
 
-    /// Handles an event, and passes all resulting effects to `act`. If `act` completes an effect synchronously, it
+    /// Handles an event, and passes all resulting effects to `act`. If `act` completes an effect synchronously, `act`
     /// returns the resulting event. Otherwise the caller delivers that event later.
     pub fn drive(&mut self, event: Event, mut act: impl FnMut(Effect) -> Option<Event>) {
         let mut events = VecDeque::from([event]);
@@ -217,8 +219,8 @@ impl Receiver {
 
     /// Handles an event, and returns the resulting effects.
     pub fn take(&mut self, event: Event) -> Vec<Effect> {
-        // Don't call `answer` for data frames, which are frequent and never complete a request. Don't call it while
-        // lookups are pending either.
+        // `answer` responds to the pending requests. Skip it after data frames, which are frequent and never complete a
+        // request. Also skip it while pack lookups are pending.
         let is_bytes = matches!(event, Event::Heard(_, ToDepot::Data(_)));
         match event {
             _ if self.is_over() => {}
@@ -228,7 +230,7 @@ impl Receiver {
                     self.refuse(Code::Internal, format!("protocol violation by the agent: {what}"));
                 }
             }
-            // The frame was sent before the connection was closed.
+            // Ignore a late frame from a connection that has since been closed.
             Event::Heard(..) => {}
             Event::Lost(lane) => self.remove_lane(lane),
             Event::Looked(pack, found) => self.on_lookup(pack, found),
@@ -391,7 +393,8 @@ impl Receiver {
         Ok(())
     }
 
-    /// If two connections refer to the same object, closes the older one. Returns whether `lane` stays open.
+    /// If a connection other than `lane` is transferring `object`, closes the older of the two connections. Returns
+    /// whether `lane` stays open.
     fn claim(&mut self, object: Object, lane: LaneId) -> bool {
         let carrier = match self.objects.get(&object) {
             Some(
@@ -485,8 +488,8 @@ impl Receiver {
         }
     }
 
-    /// The response to a connection's oldest request, if it is ready. The error is a pack that is missing for a
-    /// receipt.
+    /// The response to a connection's oldest request, if the response is ready. If a receipt was requested for a pack
+    /// that the depot lacks, returns that pack's id as the error.
     fn next_answer(&mut self, lane: LaneId) -> Option<Result<Effect, PackId>> {
         let first = self.lanes.get_mut(&lane)?.requests.front_mut()?;
         let states = first.packs.iter().map(|pack| (*pack, self.objects.get(&Object::Pack(pack.0)).copied()));
@@ -517,8 +520,8 @@ impl Receiver {
         }
     }
 
-    /// Once no request is pending, forgets the objects that are neither in transfer nor partial. They can be looked up
-    /// again.
+    /// Once no request is pending, drops the in-memory state of the objects that are neither being transferred nor
+    /// partly stored. Their state can be looked up in the depot again.
     fn forget_idle_objects(&mut self) {
         if self.lanes.values().all(|lane| lane.requests.is_empty()) {
             self.objects.retain(|_, state| state.intake().is_some() || matches!(state, ObjectState::Partial(_)));
@@ -556,7 +559,7 @@ impl ObjectState {
         }
     }
 
-    /// How much of the object is stored; `None` during a lookup or a commit.
+    /// How much of the object is stored; `None` while the object is being looked up or made durable.
     const fn holding(self) -> Option<Holding> {
         match self {
             Self::LookingUp | Self::Storing { .. } => None,

@@ -7,10 +7,10 @@
 //!   queried ◄─ unknown ◄──┘
 //! ```
 //!
-//! This state machine decides the order of frames on each connection, and what to resend after one breaks: only data
-//! that the depot lacks. Its driver requests the next frame whenever a connection can take more, so bytes are read from
-//! the spool only when they can be sent. The sender reports the outcome of every object to the driver, in a reliable
-//! order.
+//! This state machine decides the order of frames on each connection, and what to resend after a connection breaks:
+//! only data that the depot lacks. The caller requests the next frame whenever a connection can take more, so bytes are
+//! read from the spool only when they can be sent. The sender reports the outcome of every object to the caller, in a
+//! reliable order.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -28,7 +28,7 @@ pub const UNKEPT_BYTES_MAX: u64 = 256 << 20;
 pub enum UploadItem {
     /// A pack.
     Pack {
-        /// Its id.
+        /// The pack's id.
         pack: PackId,
         /// The pack's Merkle root.
         root: MerkleRoot,
@@ -68,7 +68,7 @@ pub enum Next {
     },
 }
 
-/// An event that the sender reports to its driver.
+/// An event that the `Sender` state machine reports to its caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SenderEvent {
     /// The depot has accepted the upload.
@@ -107,7 +107,7 @@ pub struct UploadProgress {
 #[error("protocol violation by the depot: {0}")]
 pub struct DepotProtocolError(&'static str);
 
-/// An object's position in the order in which objects were added.
+/// An object's sequence number, in the order in which objects were added to the `Sender`.
 type Position = u64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -138,7 +138,8 @@ struct Item {
 struct Lane {
     is_open: bool,
     sending: Option<Position>,
-    /// The pending requests. Each has the positions of its packs, in the order in which the frame listed them.
+    /// The requests that the depot has not answered yet. Each request lists its packs by their keys in `Sender::items`,
+    /// in the same order as the request frame.
     pending: VecDeque<(RequestKind, Vec<Position>)>,
 }
 
@@ -154,7 +155,7 @@ pub struct Sender {
     lanes: BTreeMap<LaneId, Lane>,
     items: BTreeMap<Position, Item>,
     next_position: Position,
-    /// A receipt is wanted for the packs before this position.
+    /// The caller has requested a receipt for the packs whose position in `items` is below this value.
     receipt_wanted_below: Position,
     sent: u64,
 }
@@ -197,7 +198,7 @@ impl Sender {
         }
     }
 
-    /// Requests a receipt for all packs added so far that have none.
+    /// Requests a receipt for every pack that was added so far and has no receipt yet.
     pub const fn settle(&mut self) {
         self.receipt_wanted_below = self.next_position;
     }
@@ -222,9 +223,10 @@ impl Sender {
                     ItemState::Sending { lane, .. } | ItemState::Sent(lane) | ItemState::Queried(lane),
                     Object::Pack(_),
                 ) if lane == lost => ItemState::Unknown,
-                // The depot may have crashed and lost the pack's first bytes.
+                // This pack was to resume from an offset. Query it again, because the depot may have crashed and lost
+                // the bytes before that offset.
                 (ItemState::Queued(1..), Object::Pack(_)) => ItemState::Unknown,
-                // Manifests and keyrings are small, and storing one twice is harmless.
+                // Resend a manifest or keyring from the start. Both are small, and storing them twice is harmless.
                 (ItemState::Sending { lane, .. } | ItemState::Sent(lane), Object::Manifest(_) | Object::Keyring)
                     if lane == lost =>
                 {
@@ -329,7 +331,8 @@ impl Sender {
         Some(ToDepot::Begin { object: item.load.object(), bytes: item.bytes, offset })
     }
 
-    /// Requests a receipt once each pack is stored, or was sent on this connection and so arrives before the request.
+    /// Requests a receipt once every pack that it will cover is ready. A pack is ready if the depot has stored it, or
+    /// if it was sent on this connection and so arrives before the request.
     fn request_receipt(&mut self, id: LaneId) -> Option<ToDepot> {
         let is_due = |(_, item): &(&Position, &Item)| item.receipt_lane.is_none() && item.pack().is_some();
         let due: Vec<(Position, ItemState)> = self
@@ -339,7 +342,7 @@ impl Sender {
             .take(PACKS_NAMED_MAX)
             .map(|(position, item)| (*position, item.state))
             .collect();
-        // Request a receipt without a call to `settle` once there are enough packs to fill one.
+        // Once there are as many packs as one receipt can list, request the receipt even if `settle` was not called.
         let is_full = due.len() == PACKS_NAMED_MAX;
         let due = due.into_iter().filter(|(position, _)| is_full || *position < self.receipt_wanted_below);
         let is_ready =
@@ -397,7 +400,8 @@ impl Sender {
         }
     }
 
-    /// Marks an object as durable. Only packs need a receipt, so other objects are removed.
+    /// Marks an object as durable. A pack stays in `items` until it has a receipt. Other objects need no receipt, so
+    /// they are removed.
     fn mark_stored(&mut self, position: Position) {
         match self.items.get_mut(&position) {
             Some(item) if item.pack().is_some() => item.state = ItemState::Kept,

@@ -122,7 +122,7 @@ fn everything_arrives_once_despite_failures() {
     assert!(breaks > 1_000 && deaths > 300 && resumed > 100, "{breaks} {deaths} {resumed}");
 }
 
-/// The depot's last frame after an agent has sent these frames on its only connection.
+/// Sends `frames` to a depot's `Receiver` on a single connection, and returns the last frame of the depot's response.
 fn last_response(frames: Vec<ToDepot>) -> Option<ToAgent> {
     let (mut receiver, lane) = (Receiver::new(OPENING, false), LaneId(1));
     let mut effects = receiver.take(Event::Joined(lane));

@@ -45,7 +45,7 @@ impl Entropy for Counted {
     }
 }
 
-/// A key service backed by an unlocked master key, like the platform's key file service.
+/// A key service backed by an unlocked master key, like `KeyFile` in the platform crate.
 struct Service(MasterKey);
 
 impl Service {
@@ -95,7 +95,7 @@ fn object_id(profile: CipherSuite, kind: ObjectKind, body: &[u8]) -> ObjectId {
     }
 }
 
-/// Generates all the document's vectors, by name.
+/// Generates all test vectors of the repository format specification for a cipher suite, keyed by name.
 fn written(profile: CipherSuite) -> BTreeMap<String, String> {
     let suffix = if profile == CipherSuite::Blake3 { "blake3" } else { "fips" };
     let entropy = Counted(AtomicU64::new(0));
@@ -200,7 +200,7 @@ fn write_manifest(profile: CipherSuite, recipient: Recipient<'_>, pack: &SealedP
     draft.seal(&body(profile), recipient, &signing_key(profile), entropy).unwrap().bytes
 }
 
-/// The document's code block that is labelled `vector` and `name`.
+/// Returns the code block labelled `vector <name>` from the repository format specification.
 fn vector(name: &str) -> &'static str {
     let fence = format!("```vector {name}\n");
     let at = DOCUMENT.find(&fence).unwrap_or_else(|| panic!("the document has no vector {name}")) + fence.len();
@@ -310,7 +310,7 @@ fn padded_sizes_match_the_document() {
     }
 }
 
-/// Fails with the text of any FIPS vectors that the document lacks.
+/// If the format specification lacks any FIPS test vectors, the failure message contains the text to add.
 #[test]
 fn the_document_has_every_fips_vector() {
     let missing: Vec<String> = written(CipherSuite::Fips)

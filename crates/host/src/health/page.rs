@@ -10,7 +10,7 @@ use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
-/// One series.
+/// One Prometheus time series: a metric's name, labels and current value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Metric {
     /// The name without the suffix `_total`, which the encoder adds to counters.
@@ -34,7 +34,7 @@ pub struct Page {
     metrics: Vec<Metric>,
 }
 
-/// The metrics that more than one role exports.
+/// The metrics that more than one of a host's roles (coordinator, depot, agent) export.
 const SHARED_METRICS: [&str; 3] =
     ["strongroom_certificate_expires_seconds", "strongroom_clock_offset_seconds", "strongroom_clock_error_seconds"];
 
@@ -62,12 +62,13 @@ impl Page {
         self.metrics.push(Metric { name, help, labels, value });
     }
 
-    /// Adds a gauge in seconds, whose value is given in microseconds.
+    /// Adds a gauge that is exported in seconds. The caller passes the value in microseconds.
     pub fn put_micros(&mut self, name: &'static str, help: &'static str, micros: i64) {
         self.metrics.push(Metric { name, help, labels: Vec::new(), value: Value::Micros(micros) });
     }
 
-    /// Adds a histogram: the cumulative count for each upper bound in decimal seconds, the total count, and the sum.
+    /// Adds a histogram. `buckets` yields each upper bound, as a decimal number of seconds, with its cumulative count.
+    /// `count` and `sum` cover all observations.
     pub fn put_histogram(
         &mut self,
         name: &'static str,

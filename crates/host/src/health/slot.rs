@@ -1,4 +1,4 @@
-//! Lets a host serve the health of all its roles on one port.
+//! Lets a host serve the health of all its roles (coordinator, depot, agent) on one port.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -33,14 +33,15 @@ impl<H: Health> RoleHealth for H {
 
 const NOT_RUNNING: &str = "a role is starting, or waits for free space";
 
-/// Holds the health of one role while that role runs. While it is empty, it reports the role as alive but not ready.
+/// Gives a host's health port access to the health checks of one role (coordinator, depot or agent). While the role is
+/// not running, the slot is empty and reports the role as alive but not ready.
 #[derive(Clone, Default)]
 pub struct HealthSlot {
     host_address: Option<String>,
     role: Arc<Mutex<Option<Arc<dyn RoleHealth>>>>,
 }
 
-/// Empties a slot when its role stops.
+/// A guard that empties a `HealthSlot` on drop, which happens when the slot's coordinator, depot or agent stops.
 struct Occupied(HealthSlot);
 
 impl Drop for Occupied {
@@ -60,12 +61,14 @@ impl HealthSlot {
         self.host_address.is_some()
     }
 
-    /// The address from a role's own settings, unless the host already serves it.
+    /// The address on which a role should open its own health listener. This is `configured`, unless the host's shared
+    /// health port already uses that address.
     pub fn own_address<'a>(&self, configured: Option<&'a str>) -> Option<&'a str> {
         configured.filter(|it| Some(*it) != self.host_address.as_deref())
     }
 
-    /// Serves a role's health through the slot, and on the role's own listener, until the future is dropped.
+    /// Serves a role's health checks on the host's shared health port and on the role's own `listener`, until the
+    /// future is dropped.
     pub async fn serve(self, health: impl Health, listener: Option<TcpListener>) {
         self.set(Some(Arc::new(health.clone())));
         let _occupied = Occupied(self);

@@ -1,7 +1,7 @@
-//! Turns this process's ERROR log lines into problems, so that none is seen only in the log.
+//! Turns this process's ERROR log lines into problems that `status` shows, so that no error is visible only in the log.
 //!
-//! Only a line's message is reported. Its fields may name a source's contents, and stay on the host. Two fields change
-//! how a line is treated:
+//! Only a line's message is reported. The line's fields stay on the host, because they may reveal a source's contents.
+//! Two fields change how a line is treated:
 //!
 //! - `finding = "KIND"`: `status` has its own finding for the condition, so the line is not reported.
 //! - `until_restart = true`: the condition is logged once and lasts, so the problem does not expire.
@@ -19,17 +19,18 @@ use tracing_subscriber::layer::{Context, Layer};
 
 use super::{Kind, Problem};
 
-/// How long a line counts as a problem after its last occurrence. Every failing operation is retried sooner.
+/// How long an ERROR log line is reported as a problem after its last occurrence. Every failing operation is retried
+/// within this time, so a lasting failure stays reported.
 const LIFETIME: Duration = Duration::from_mins(15);
-/// The crates of the roles, which may share a process. Every role reports the log lines of all crates that are not
-/// listed.
+/// The crate of each role, used to attribute log lines when several roles share a process. A log line from any other
+/// crate is reported by every role.
 const CRATES: [(Role, &str); 3] = [
     (Role::Coordinator, "strongroom_coordinator"),
     (Role::Depot, "strongroom_depot"),
     (Role::Agent, "strongroom_agent"),
 ];
 
-/// The latest occurrence of each line, keyed by its location in the code.
+/// The latest occurrence of each ERROR log line, keyed by its location in the code.
 static LINES: Mutex<BTreeMap<&str, Line>> = Mutex::new(BTreeMap::new());
 
 struct Line {
@@ -38,7 +39,7 @@ struct Line {
     expires: Option<MonotonicTime>,
 }
 
-/// The log layer that records the lines.
+/// The `tracing` layer that records ERROR log lines, so that they can be reported as problems.
 pub(crate) struct ErrorRecorder;
 
 impl<S: Subscriber> Layer<S> for ErrorRecorder {
@@ -60,7 +61,8 @@ impl<S: Subscriber> Layer<S> for ErrorRecorder {
     }
 }
 
-/// The problems that follow from the errors which a role, or the console in its process, has logged.
+/// Returns a problem for each current error that `role` has logged, and for a failure of the web console in this
+/// process.
 pub fn logged(role: Role) -> Vec<Problem> {
     logged_at(role, SystemClock.monotonic()).into_iter().chain(crate::console::problem()).collect()
 }

@@ -9,12 +9,12 @@ use strongroom_platform::disk::Disk;
 
 use super::{Kind, Problem};
 
-/// With less free space, a volume counts as full whatever a daemon reserves.
+/// A volume with less free space than this counts as full, even if the daemon's configured reserve is smaller.
 pub const FULL_BELOW_BYTES: u64 = 1 << 20;
-/// A volume is low if its usable space is below both of these limits.
+/// A volume is reported as low on space if its usable space is below both of these limits.
 const LOW_PERCENT: u64 = 15;
 const LOW_BYTES: u64 = 5 << 30;
-/// A volume is also low if it will be full within this time.
+/// A volume is reported as low on space if, at its current growth, it will be full within this many days.
 const WARNING_DAYS: u64 = 21;
 /// The number of daily samples from which a volume's growth is estimated.
 const SAMPLES_MIN: usize = 4;
@@ -34,7 +34,7 @@ impl VolumeWatch {
         Self { disk, reserved_bytes: reserved_bytes.max(FULL_BELOW_BYTES), samples: Mutex::default() }
     }
 
-    /// The volume's problem, if it has one.
+    /// Returns a problem if the volume is full or low on space.
     pub fn problem(&self, now: MonotonicTime) -> Option<Problem> {
         self.evaluate(self.disk.free_space().ok()?, self.disk.volume_bytes()?, now)
     }
@@ -58,7 +58,8 @@ impl VolumeWatch {
         }
     }
 
-    /// Takes a sample if one is due. Returns the median growth of recent days, so that one large file is not a trend.
+    /// Records the free space if the last sample is at least a day old. Returns the median daily growth in used space,
+    /// so that one large file is not mistaken for a trend.
     fn daily_growth(&self, free: u64, now: MonotonicTime) -> u64 {
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         if samples.back().is_none_or(|(taken, _)| now.since(*taken) >= DAY) {
@@ -86,7 +87,8 @@ mod tests {
 
     use super::*;
 
-    /// The problem after one sample a day, in gigabytes. One gigabyte is reserved.
+    /// Feeds a `VolumeWatch` one value of `free` per day, and returns the problem that it reports on the last day.
+    /// `size` and `free` are in GiB, and 1 GiB is reserved.
     fn after(size: u64, free: &[u64]) -> Option<Problem> {
         let (watch, start) = (VolumeWatch::new(Arc::new(SimDisk::from_seed(1)), 1 << 30), SystemClock.monotonic());
         (0..).zip(free).fold(None, |_, (day, free)| watch.evaluate(free << 30, size << 30, start.plus(DAY * day)))

@@ -13,13 +13,16 @@ use tracing_subscriber::layer::{Context, Layer};
 
 const WINDOW: Duration = Duration::from_mins(1);
 const REPEATS_PER_WINDOW: u32 = 5;
-/// The fields that hold a cause. Their digits are ignored, because they often include a time or a port.
+/// The log fields that hold an error's cause. Digits in these fields are ignored when log lines are compared, because a
+/// cause often includes a varying time or port.
 const CAUSES: [&str; 2] = ["error", "refusal"];
 
-/// Drops a line after it has been written five times in a minute. Debug and trace lines are never dropped.
+/// Drops a log line once the same line has been written five times in a minute. Debug and trace lines are never
+/// dropped.
 pub(super) struct RepeatLimit {
     clock: Arc<dyn Clock>,
-    /// The start of the current window, and how often each line has occurred in it.
+    /// The start of the current rate-limit window, and how often each log line (keyed by its hash) has occurred since
+    /// then.
     window: Mutex<(MonotonicTime, HashMap<u64, u32>)>,
 }
 

@@ -28,7 +28,7 @@ pub enum UploadError {
     /// The depot refused.
     #[error("the depot refused: {message}")]
     Refused {
-        /// The stable code.
+        /// The stable code of the depot's error.
         code: Code,
         /// The depot's reason.
         message: String,
@@ -39,7 +39,7 @@ pub enum UploadError {
 }
 
 impl UploadError {
-    /// The stable code.
+    /// The stable code of the error.
     pub const fn code(&self) -> Code {
         match self {
             Self::Connection(_) => Code::DepotUnreachable,
@@ -58,7 +58,8 @@ pub struct SegmentUpload {
 }
 
 impl SegmentUpload {
-    /// Waits until the depot has checked the source's assignment and residency.
+    /// Starts a journal segment upload on `connection`. Waits until the depot has checked the source's assignment and
+    /// residency policy.
     pub async fn open(
         connection: Connection,
         source: SourceId,
@@ -71,8 +72,8 @@ impl SegmentUpload {
         Ok(upload)
     }
 
-    /// Fetches the depot's signed listing of segments. It starts after the snapshot `from_base`, and can extend beyond
-    /// `last`.
+    /// Fetches the depot's signed list of journal segments, starting with the segments that follow snapshot number
+    /// `from_base`. Whole pages are fetched, so the list can extend beyond `last`.
     pub async fn list(&mut self, from_base: u64, last: SegmentName) -> Result<Vec<StoredSegment>, UploadError> {
         let (mut stored, mut after) = (Vec::new(), SegmentName::before(from_base));
         loop {
@@ -103,7 +104,7 @@ impl SegmentUpload {
         Ok(())
     }
 
-    /// Receives the depot's signature for exactly these segments.
+    /// Receives the depot's receipt, and verifies that its signature covers exactly these segments.
     pub async fn receipt(&mut self, segments: &[StoredSegment]) -> Result<(), UploadError> {
         let (head, content) = self.receive().await?;
         let message = receipt_message(self.depot, self.source, segments);

@@ -28,7 +28,7 @@ impl SimClock {
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// Advances both clocks by `duration`.
+    /// Advances the wall clock and the monotonic clock by `duration`.
     pub fn advance(&self, duration: Duration) {
         let micros = i64::try_from(duration.as_micros()).unwrap_or(i64::MAX);
         self.with(|state| {
@@ -37,7 +37,7 @@ impl SimClock {
         });
     }
 
-    /// Suspends the machine for `duration`, which advances both clocks.
+    /// Suspends the machine for `duration`, which advances the wall clock and the monotonic clock.
     pub fn suspend(&self, duration: Duration) {
         self.advance(duration);
         self.with(|state| state.asleep += duration);

@@ -8,7 +8,8 @@ use super::{Clock, MonotonicTime, WallTime};
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
-/// The id of the current boot, to which monotonic clock readings belong. `None` if the system does not provide one.
+/// The id of the current boot. Monotonic clock readings are comparable only within one boot. `None` if the system does
+/// not provide one.
 pub fn boot_id() -> Option<String> {
     let read = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(read.trim().to_owned()).filter(|id| !id.is_empty())
@@ -19,8 +20,8 @@ pub fn boot_id() -> Option<String> {
 pub struct SystemClock;
 
 impl Clock for SystemClock {
-    /// Reads through the standard library, and so through libc. A test can then preload a library to run a process with
-    /// a wrong clock.
+    /// Reads the wall clock through the standard library, and so through libc. A test can then preload a library to run
+    /// a process with a wrong clock.
     #[expect(clippy::disallowed_methods, reason = "the clock seam itself")]
     fn wall(&self) -> WallTime {
         let micros = |length: Duration| i64::try_from(length.as_micros()).unwrap_or(i64::MAX);
@@ -34,7 +35,8 @@ impl Clock for SystemClock {
         MonotonicTime::from_nanos(nanos(ClockId::Boottime))
     }
 
-    /// The difference between the clock that counts suspend time and the one that does not.
+    /// The time spent suspended: `CLOCK_BOOTTIME`, which counts during suspend, minus `CLOCK_MONOTONIC`, which does
+    /// not.
     fn asleep(&self) -> Duration {
         let awake = nanos(ClockId::Monotonic);
         Duration::from_nanos(nanos(ClockId::Boottime).saturating_sub(awake))

@@ -22,8 +22,8 @@ use crate::mutant::{Mutant, is_active};
 /// The suffix of a temporary file's name.
 const TEMPORARY_SUFFIX: &str = ".tmp";
 
-/// Number of temporary names that are tried for one file. More than a few are taken only if writers crash repeatedly in
-/// a directory that is never cleared.
+/// The maximum number of temporary names that are tried for one file. More than a few names are in use only if writers
+/// crash repeatedly and their temporary files are never removed.
 const TEMPORARY_NAMES_MAX: u32 = 1_000;
 
 /// A file that gets its final name only when it is complete.
@@ -90,7 +90,8 @@ impl DurableFile {
 impl Drop for DurableFile {
     fn drop(&mut self) {
         if !mem::replace(&mut self.is_renamed, true) {
-            // If this fails, the next `clear_temporaries` removes the file. It is never mistaken for a complete one.
+            // If this fails, the next `clear_temporaries` removes the file. Until then, its temporary name keeps it
+            // from being mistaken for a complete file.
             drop(self.disk.remove(&self.temporary));
         }
     }

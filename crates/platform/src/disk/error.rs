@@ -1,6 +1,6 @@
 //! Disk errors, classified so that callers can act on them.
 //!
-//! The real disk reports paths with its root in front, so that an operator can find the file.
+//! `RealDisk` prefixes the paths in errors with its root directory, so that an operator can find the file.
 
 use std::fmt;
 use std::io;
@@ -40,7 +40,7 @@ pub enum DiskError {
     TooLarge {
         /// The file.
         path: PathBuf,
-        /// Its length in bytes.
+        /// The file's length in bytes.
         len: u64,
         /// The caller's limit in bytes.
         max_len: u64,
@@ -103,7 +103,7 @@ impl DiskError {
     }
 }
 
-/// A kind of disk operation, as named in errors and counted by failpoints.
+/// A kind of disk operation, as named in errors and counted by `FailpointDisk` for fault injection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DiskOp {
     /// Creating a file.
@@ -150,7 +150,8 @@ impl DiskOp {
         matches!(self, Self::Sync | Self::SyncDir | Self::CreateDirAll)
     }
 
-    /// Whether the operation can affect the result of a later one, immediately or after a crash.
+    /// Whether the operation changes the disk's state. This includes changes that become visible only after a crash,
+    /// such as those of a sync.
     pub const fn is_change(self) -> bool {
         let is_change = matches!(
             self,

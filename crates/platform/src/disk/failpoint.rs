@@ -36,13 +36,14 @@ use super::{DirEntry, Disk, DiskError, DiskFile, DiskLock, DiskOp, DiskRead, Dis
 /// The fault to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// The operation fails with an I/O error and has no effect. If it is a sync, the disk is poisoned.
+    /// The operation fails with an I/O error and has no effect. If the operation is a sync, the disk also rejects all
+    /// later changes.
     Eio,
     /// The next operation that needs space fails with [`DiskError::NoSpace`] and has no effect.
     NoSpace,
     /// The next write stores half of its bytes, then fails with an I/O error.
     TornWrite,
-    /// The next sync fails and poisons the disk.
+    /// The next sync fails, after which the disk rejects all changes.
     SyncFails,
     /// The process dies: this operation and all later ones have no effect and return [`DiskError::Killed`].
     Kill,
@@ -227,7 +228,7 @@ impl DiskUpdate for CountedFile<dyn DiskUpdate> {
     }
 }
 
-/// Logs the operations of a disk and its open files in one sequence, and decides which one fails.
+/// Logs the operations of a disk and its open files in one sequence, and decides which operation fails.
 #[derive(Debug, Clone, Default)]
 struct Injector {
     journal: Arc<Mutex<Journal>>,

@@ -45,8 +45,8 @@ impl OverlayDisk {
         Self { below, changed: Mutex::default(), locked: Arc::default(), has_own_locks: false }
     }
 
-    /// Like [`Self::over`], but takes no locks on the base disk. Use it if the caller excludes writers with its own,
-    /// possibly shared, lock, or if the volume is read-only.
+    /// Like [`Self::over`], but takes no locks on the base disk. Use this if the volume is read-only, or if the caller
+    /// already holds a shared or exclusive lock that keeps writers out.
     pub fn with_own_locks(below: Arc<dyn Disk>) -> Self {
         Self { has_own_locks: true, ..Self::over(below) }
     }
@@ -205,7 +205,8 @@ impl Disk for OverlayDisk {
         path::check_file(path)?;
         let is_forgotten = self.has_own_locks || self.changed().contains_key(path);
         if !is_forgotten && self.below.exists(path)? {
-            // The lock file exists, so taking the lock changes nothing on the base disk, and it excludes writers.
+            // The lock file already exists on the base disk, so locking it there modifies nothing. Holding that lock
+            // keeps writers out.
             match self.below.lock(path) {
                 // The lock can't be taken on a read-only file system, but no writer can run there either.
                 Err(DiskError::Io { source, .. }) if source.kind() == io::ErrorKind::ReadOnlyFilesystem => {}

@@ -14,7 +14,7 @@ pub struct Pieces<'a> {
 }
 
 impl<'a> Pieces<'a> {
-    /// Reads `file` in pieces of `piece_bytes` bytes; in pieces of one byte if that is zero.
+    /// Reads `file` in pieces of `piece_bytes` bytes. A `piece_bytes` of zero is treated as one.
     pub fn of(file: &'a dyn DiskRead, piece_bytes: usize) -> Result<Self, DiskError> {
         Ok(Self { file, piece_bytes: piece_bytes.max(1), at: 0, len: file.len()? })
     }
@@ -72,7 +72,8 @@ mod tests {
     #[test]
     fn after_an_error_there_are_no_more_pieces() {
         let sim = disk_with(&[7; 100]);
-        // The open and the length query come first, then one read for each piece.
+        // Operations 0 and 1 open the file and query its length. Each piece then takes one read, so operation 3 reads
+        // the second piece.
         let disk = FailpointDisk::failing(std::sync::Arc::new(sim), 3, Fault::Eio);
         let read = pieces(&disk, 10);
         assert_eq!(read.len(), 2);

@@ -1,7 +1,7 @@
 //! The flag that records a failed sync.
 //!
-//! There is one per volume, shared by all its handles and open files. The first failed sync sets it, and it stays set
-//! until the process exits. It is not persisted, because a new process rewrites whatever it needs to rely on.
+//! There is one flag per volume, shared by all its handles and open files. The first failed sync sets it, and it stays
+//! set until the process exits. It is not persisted, because a new process rewrites whatever it needs to rely on.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -24,7 +24,8 @@ impl Poison {
         Ok(())
     }
 
-    /// Poisons the volume because `path` could not be synced, and returns the error to report.
+    /// Records that `path` could not be synced, so that the volume rejects all later changes. Returns the error to
+    /// report.
     pub(crate) fn record_failure(&self, path: &Path, source: std::io::Error) -> DiskError {
         self.is_set.store(true, Ordering::Release);
         DiskError::SyncFailed { path: path.to_path_buf(), source }

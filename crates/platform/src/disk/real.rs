@@ -345,9 +345,11 @@ fn open_file(path: &Path) -> io::Result<File> {
     if file.metadata()?.is_dir() { Err(io::ErrorKind::IsADirectory.into()) } else { Ok(file) }
 }
 
-/// Renames atomically, or falls back to a hard link and an unlink if the file system does not support that.
+/// Renames atomically without replacing `to`. If the file system does not support such a rename, falls back to a hard
+/// link and an unlink.
 ///
-/// A crash between the two fallback steps leaves the file under both names, which only means a leftover temporary file.
+/// A crash between the link and the unlink leaves the file under both names. That is harmless, because the old name is
+/// only a leftover temporary file.
 fn rename_no_replace(from: &Path, to: &Path) -> io::Result<()> {
     match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
         Err(Errno::NOSYS | Errno::INVAL | Errno::OPNOTSUPP) => rename_by_link(from, to),
@@ -360,7 +362,8 @@ fn rename_by_link(from: &Path, to: &Path) -> io::Result<()> {
     fs::remove_file(from)
 }
 
-/// Reports the target path if the error concerns the target, because that is where an operator has to look.
+/// Converts the error of a rename. The result names `to` rather than `from` if the error concerns the target, because
+/// that is where an operator has to look.
 fn rename_error(op: DiskOp, from: &Path, to: &Path, source: io::Error) -> DiskError {
     let is_about_target = matches!(source.kind(), io::ErrorKind::AlreadyExists | io::ErrorKind::StorageFull);
     DiskError::from_io(op, if is_about_target { to } else { from }, source)
@@ -461,7 +464,7 @@ mod tests {
         assert!(matches!(other.create_new("a"), Err(DiskError::Poisoned { .. })));
         assert!(matches!(other.sync_dir(""), Err(DiskError::Poisoned { .. })));
         assert_eq!(other.list("").unwrap().len(), 1);
-        // Reopening the directory, as a new process would, clears the poison.
+        // Reopening the directory, as a new process would, allows writes again after the failed sync.
         assert!(RealDisk::open(dir.path()).unwrap().create_new("a").is_ok());
     }
 }

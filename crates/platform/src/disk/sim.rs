@@ -1,9 +1,9 @@
 //! An in-memory disk that can lose unsynced data in a simulated crash.
 //!
-//! This is the simulated counterpart of [`RealDisk`](super::RealDisk). It keeps two states: the one that the running
-//! process sees, and the durable one. A sync copies a file's bytes, or a directory's entries, from the first to the
-//! second. [`SimDisk::crash`] uses the disk's seed to decide what happens to the rest, and is harsher than most file
-//! systems:
+//! This is the simulated counterpart of [`RealDisk`](super::RealDisk). It keeps two states: the visible state, which
+//! the running process sees, and the durable state. A sync copies a file's bytes, or a directory's entries, from the
+//! visible state to the durable state. [`SimDisk::crash`] uses the disk's seed to decide what happens to unsynced data,
+//! and is harsher than most file systems:
 //!
 //! - Unsynced bytes are lost, kept or torn. A torn write ends at any length, and each of its 512-byte sectors is
 //!   intact, zeroed or garbage.
@@ -38,7 +38,7 @@ pub struct SimDisk {
 }
 
 impl SimDisk {
-    /// Creates an empty volume of unlimited size, whose crashes are determined by `seed`.
+    /// Creates an empty volume of unlimited size. `seed` determines which unsynced data survives each simulated crash.
     pub fn from_seed(seed: u64) -> Self {
         Self { volume: Arc::new(Mutex::new(Volume::empty(stream_of(seed)))) }
     }

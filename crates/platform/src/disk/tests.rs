@@ -1,4 +1,5 @@
-//! Tests of disk conformance, crash durability, and the simulated disk's detection of writers that skip a step.
+//! Tests of disk conformance and crash durability. They also check that the simulated disk exposes code that skips a
+//! step of a durable write.
 
 mod conformance;
 mod crash;

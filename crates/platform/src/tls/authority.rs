@@ -6,10 +6,10 @@
 //!        └─ leaf  12–24 h key on the host
 //! ```
 //!
-//! The root is only needed to sign an issuer, and can otherwise stay offline: both the request and the certificate are
-//! files. Every certificate has a random serial number, is backdated a little, and expires no later than its parent, so
-//! that no certificate outlives its chain. The caller supplies the time and decides who may have which name. This
-//! module only enforces the limits that apply to every caller.
+//! The root key is only needed to sign an issuer. It can stay offline, because the issuer's request and certificate are
+//! exchanged as files. Every certificate has a random serial number, is backdated a little, and expires no later than
+//! its parent, so that no certificate outlives its chain. The caller supplies the time and decides who may have which
+//! name. This module only enforces the limits that apply to every caller.
 
 mod issuer;
 mod root;
@@ -37,28 +37,29 @@ pub const BACKDATED: Duration = Duration::from_mins(5);
 /// The default and longest lifetime of an issuer's certificate: five years.
 pub const ISSUER_TTL: Duration = Duration::from_hours(1_826 * 24);
 
-/// How long before an issuer expires an operator is warned.
+/// Operators are warned when an issuer's certificate expires within this time.
 pub const ISSUER_WARNING: Duration = Duration::from_hours(60 * 24);
 
-/// How long before the root expires an operator is warned.
+/// Operators are warned when the root certificate expires within this time.
 pub const ROOT_WARNING: Duration = Duration::from_hours(365 * 24);
 
 /// The lifetime of a root certificate: ten years, including leap days.
 pub const ROOT_TTL: Duration = Duration::from_hours(3_652 * 24);
 
-/// An authority can't be set up, or refuses to sign.
+/// A certificate authority (the root or an issuer) can't be set up, or refuses to sign.
 #[derive(Debug, Error)]
 pub enum AuthorityError {
-    /// This authority can't sign for the role. The root signs only issuers, and issuers sign all other roles.
+    /// This certificate authority can't sign certificates for the requested role. The root signs only issuers, and
+    /// issuers sign all other roles.
     #[error("this authority can't sign certificates for the role {role}")]
     RoleNotSigned {
         /// The requested role.
         role: Role,
     },
-    /// The name belongs to another trust domain.
+    /// The requested SPIFFE id belongs to another trust domain.
     #[error("this authority signs for {own}, not for {asked}")]
     OtherTrustDomain {
-        /// The trust domain of the authority.
+        /// The trust domain of the certificate authority.
         own: TrustDomain,
         /// The requested trust domain.
         asked: TrustDomain,
@@ -73,7 +74,7 @@ pub enum AuthorityError {
         /// The requested lifetime.
         ttl: Duration,
     },
-    /// The authority's own certificate has expired or is not yet valid.
+    /// The certificate authority's own certificate has expired or is not yet valid.
     #[error("the authority's own certificate is valid until {not_after}, and the time is now {now}")]
     NotInForce {
         /// The expiry of the authority's certificate.
@@ -81,10 +82,11 @@ pub enum AuthorityError {
         /// The time of the request.
         now: WallTime,
     },
-    /// The certificate is not for this kind of authority, or names a different subject.
+    /// The certificate is not of the expected kind (root or issuer), or names a different subject than this certificate
+    /// authority.
     #[error("the certificate does not belong to this authority")]
     NotItsCertificate,
-    /// Another root has signed the certificate.
+    /// The certificate was signed by a different root certificate authority.
     #[error("the root key is that of another cluster")]
     OtherRoot,
     /// The key does not match the certificate.
@@ -124,7 +126,8 @@ impl AuthorityError {
     }
 }
 
-/// Checks that `id` is in the authority's trust domain, and that the authority is valid at `now`.
+/// Checks that `id` is in the certificate authority's trust domain, and that the authority's certificate is valid at
+/// `now`.
 fn check_scope(own: &TrustDomain, validity: Validity, id: &SpiffeId, now: WallTime) -> Result<(), AuthorityError> {
     if id.trust_domain != *own {
         return Err(AuthorityError::OtherTrustDomain { own: own.clone(), asked: id.trust_domain.clone() });
@@ -149,7 +152,8 @@ fn params(name: &str, validity: Validity, entropy: &dyn Entropy) -> Result<Certi
     Ok(params)
 }
 
-/// Adds an authority's parameters: the subject that its certificates name as their issuer, and the right to sign.
+/// Turns `params` into those of a CA certificate, with the right to sign certificates. Also sets the subject name,
+/// which appears as the issuer name in every certificate that this CA signs.
 fn make_authority(params: &mut CertificateParams, subject: &str, trust_domain: &TrustDomain, path_length: u8) {
     params.distinguished_name.push(DnType::OrganizationName, trust_domain.as_str());
     params.distinguished_name.push(DnType::CommonName, subject);
@@ -157,7 +161,8 @@ fn make_authority(params: &mut CertificateParams, subject: &str, trust_domain: &
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
 }
 
-/// A random 128-bit serial number. The first two bits are fixed, so that it is positive and has no shorter encoding.
+/// A random 128-bit serial number. The first two bits are fixed, so that the number is positive and its DER encoding
+/// needs all 16 bytes.
 fn draw_serial(entropy: &dyn Entropy) -> Result<[u8; 16], EntropyError> {
     let mut serial: [u8; 16] = random_array(entropy)?;
     if let Some(first) = serial.first_mut() {

@@ -48,8 +48,8 @@ pub fn is_fips() -> bool {
 }
 
 /// The configuration of a server that requires client certificates. `alpn` lists its protocols in order of preference.
-/// TLS rejects a client that offers only other protocols. Over TCP it accepts a client that offers none, so the server
-/// must check the negotiated protocol.
+/// TLS rejects a client that offers only other protocols. Over TCP, TLS accepts a client that offers no protocol, so
+/// the server must check the negotiated protocol.
 pub fn server_config(
     own: Arc<HotIdentity>,
     clients: Arc<PeerVerifier>,
@@ -71,8 +71,9 @@ pub fn client_config(
     Ok(finish_client(builder.with_client_cert_resolver(own), alpn))
 }
 
-/// The configuration of the enrolment service, whose clients have no certificate yet. It also presents the root, which
-/// clients compare with the hash in their join token. It must serve nothing but enrolment.
+/// The configuration of the enrolment service, whose clients have no certificate yet. The server also presents the root
+/// certificate, which clients compare with the hash in their join token. Use this configuration for nothing but
+/// enrolment.
 pub fn enrolment_server_config(
     own: Arc<HotIdentity>,
     root: CertificateDer<'static>,

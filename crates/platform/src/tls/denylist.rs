@@ -1,14 +1,14 @@
 //! The deny-list: identities and certificates that are revoked before they expire.
 //!
-//! The coordinator's log decides which peers are denied, and the coordinator pushes the whole list. A process holds the
-//! newest list in a [`DenyWatch`]. Handshakes check it automatically, but open connections do not. A server must
-//! compare [`DenyWatch::version`] with the version that it last saw, and close the connections of denied peers.
+//! The coordinator records the denied peers in its Raft log, and pushes the whole list. A process holds the newest list
+//! in a [`DenyWatch`]. Handshakes check it automatically, but open connections do not. A server must compare
+//! [`DenyWatch::version`] with the version that it last saw, and close the connections of denied peers.
 //!
 //! Denying an issuer denies everything that it signed. An entry may be removed once every certificate that it covers is
-//! too old to be renewed; the coordinator must not issue a new one in the meantime. A list is never replaced by an
-//! older one. Nothing here survives a restart, so a starting process accepts no connections until it has fetched the
-//! list or read its saved copy. A process that stops receiving updates of the list rejects all peers until the updates
-//! resume ([`DenyWatch::close`]).
+//! too old to be renewed; the coordinator must not issue that identity a new certificate in the meantime. A list is
+//! never replaced by an older one. Nothing here survives a restart, so a starting process accepts no connections until
+//! it has fetched the list or read its saved copy. A process that stops receiving updates of the list rejects all peers
+//! until the updates resume ([`DenyWatch::close`]).
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -19,11 +19,11 @@ use thiserror::Error;
 use super::name::Serial;
 use super::spiffe::SpiffeId;
 
-/// The maximum number of entries, about 10 MB in each process. Entries are removed over time, so a list this long means
-/// that issuers should be denied instead.
+/// The maximum number of deny-list entries, which take about 10 MB in each process. Old entries are removed over time.
+/// If the list still gets this long, deny the issuers instead of the individual certificates that they signed.
 pub const DENIED_MAX: usize = 65_536;
 
-/// The version of a list. Every change increases it.
+/// The version of a deny-list. Every change increases it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DenyVersion(pub u64);
 
@@ -33,13 +33,13 @@ impl fmt::Display for DenyVersion {
     }
 }
 
-/// Why a list is rejected.
+/// Why a deny-list is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum DenyError {
     /// The list has more than [`DENIED_MAX`] entries.
     #[error("the deny-list has {found} entries; the limit is {DENIED_MAX}")]
     TooLong {
-        /// Entries found.
+        /// The number of entries in the rejected list.
         found: usize,
     },
     /// The list is older than the current one. Accepting it could readmit a denied peer.
@@ -58,7 +58,7 @@ pub struct DenyList {
     version: DenyVersion,
     ids: BTreeSet<SpiffeId>,
     serials: BTreeSet<Serial>,
-    /// The list is unknown, so all peers are denied.
+    /// Whether all peers are denied because this process does not know the current deny-list.
     is_closed: bool,
 }
 
@@ -77,7 +77,7 @@ impl DenyList {
         self.version
     }
 
-    /// Whether all peers are denied because the list is unknown.
+    /// Whether all peers are denied because this process does not know the current deny-list.
     pub const fn is_closed(&self) -> bool {
         self.is_closed
     }
@@ -121,7 +121,8 @@ impl DenyWatch {
         Ok(())
     }
 
-    /// Denies all peers until the next [`Self::replace`], because the current list is no longer known.
+    /// Denies all peers until the next [`Self::replace`], for use when this process has stopped receiving deny-list
+    /// updates.
     pub fn close(&self) {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         *current = Arc::new(DenyList { version: current.version(), is_closed: true, ..DenyList::default() });

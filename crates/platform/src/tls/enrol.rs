@@ -26,7 +26,7 @@ use super::spiffe::Role;
 use super::token::RootPin;
 use super::verify::{BundleError, Expect, PeerVerifier, TrustBundle, TrustBundles, tls13_signatures};
 
-/// Presents a coordinator's chain with the root appended.
+/// Presents a coordinator's certificate chain in the TLS handshake, with the root certificate appended.
 #[derive(Debug)]
 pub(super) struct WithRoot {
     own: Arc<HotIdentity>,
@@ -47,24 +47,27 @@ impl ResolvesServerCert for WithRoot {
     }
 }
 
-/// Checks a server against the root that a join token pins. A host that enrols has no deny-list yet.
+/// Verifies a server against the root certificate whose hash is in a join token. No deny-list is checked, because an
+/// enrolling host has none yet.
 #[derive(Clone, Copy, Debug)]
 pub struct PinnedVerifier {
     pin: RootPin,
 }
 
 impl PinnedVerifier {
-    /// Creates a verifier that accepts coordinators under the pinned root.
+    /// Creates a verifier that accepts a coordinator if its certificate chains to the root certificate with the hash
+    /// `pin`.
     pub const fn new(pin: RootPin) -> Self {
         Self { pin }
     }
 
-    /// Finds the pinned root in the chain that a server presented, so that it can be saved for later connections.
+    /// Finds, in the chain that a server presented, the root certificate that matches the join token's hash. The caller
+    /// can save that certificate for later connections.
     pub fn root<'a>(&self, shown: &'a [CertificateDer<'a>]) -> Option<&'a CertificateDer<'a>> {
         shown.last().filter(|root| self.pin.matches(root))
     }
 
-    /// The ordinary verifier, with the pinned root as its only trust anchor.
+    /// Builds a `PeerVerifier` that accepts coordinators, with `root` as its only trust anchor.
     fn verifier(root: &CertificateDer<'_>) -> Result<PeerVerifier, BundleError> {
         let bundle = TrustBundle::new(std::slice::from_ref(root))?;
         let expect = Expect::roles(bundle.trust_domain().clone(), [Role::Coordinator]);

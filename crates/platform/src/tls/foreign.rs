@@ -37,9 +37,10 @@ const VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 pub enum ServerProof {
     /// No verification: the connection is encrypted, but anyone can impersonate the server.
     Nothing,
-    /// One of these authorities must have certified the server, under any name.
+    /// One of these CAs must have certified the server. The host name in the certificate is not checked.
     Authority(Authorities),
-    /// One of these authorities must have certified the server under the name that the client connects to.
+    /// One of these CAs must have certified the server, and the certificate must be for the host name that the client
+    /// connects to.
     Name(Authorities),
 }
 

@@ -43,30 +43,31 @@ pub use self::CertificateStatus as Standing;
 /// How long after expiry a certificate may still be used to request a renewal.
 pub const RENEWAL_GRACE: Duration = Duration::from_hours(7 * 24);
 
-/// How long after expiry an identity's most recent certificate may be renewed, unless the members configure another
-/// limit.
+/// The default for how long after expiry an identity's most recent certificate may still be renewed. The coordinator's
+/// members can configure another limit.
 pub const ABSENCE_DEFAULT: Duration = Duration::from_hours(400 * 24);
 
-/// The renewal time differs from the midpoint by at most the lifetime divided by this number.
+/// The renewal time differs from the midpoint of the certificate's lifetime by at most the lifetime divided by this
+/// number.
 const JITTER_DIVISOR: i64 = 10;
 
 /// Why a chain and a key don't form a valid identity.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum IdentityError {
-    /// The chain does not consist of exactly a leaf and its issuer's certificate.
+    /// The chain does not consist of exactly a leaf certificate and its issuer's certificate.
     #[error("expected a chain of two certificates, found {found}")]
     ChainLength {
-        /// Certificates found.
+        /// The number of certificates in the chain.
         found: usize,
     },
-    /// The leaf can't be parsed, or has no valid name.
+    /// The leaf certificate can't be parsed, or has no valid SPIFFE id.
     #[error("the certificate can't be read")]
     Certificate {
         /// The cause.
         #[source]
         source: NameError,
     },
-    /// The leaf is for a different subject than expected.
+    /// The leaf certificate is for a different subject than expected.
     #[error("the certificate is for {found}, expected {expected}")]
     OtherName {
         /// The name in the certificate.
@@ -74,7 +75,7 @@ pub enum IdentityError {
         /// The expected name.
         expected: Box<SpiffeId>,
     },
-    /// The leaf is the certificate of an authority.
+    /// The leaf certificate is a CA certificate.
     #[error("the certificate is a CA certificate")]
     Authority,
     /// The key does not match the certificate.
@@ -88,7 +89,8 @@ pub enum IdentityError {
     Pem(#[from] NotPem),
 }
 
-/// A leaf and the certificate of the issuer that signed it. The root is omitted, because the verifier has it.
+/// A leaf certificate and the certificate of the issuer that signed it. The root certificate is omitted, because the
+/// verifier already has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateChain {
     leaf: CertificateDer<'static>,
@@ -105,7 +107,7 @@ impl CertificateChain {
         Self::new(leaf.to_vec().into(), issuer.to_vec().into())
     }
 
-    /// The leaf.
+    /// The leaf certificate.
     pub const fn leaf(&self) -> &CertificateDer<'static> {
         &self.leaf
     }
@@ -133,8 +135,8 @@ impl CertificateChain {
 /// The status of an identity's certificate at a given time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CertificateStatus {
-    /// The certificate is not yet valid, and should be renewed in case it was issued while a clock was ahead. If the
-    /// local clock is behind instead, the renewal service reports that.
+    /// The certificate is not yet valid. It should be renewed, because it may have been issued while a clock was ahead.
+    /// If the cause is instead that the local clock is behind, the renewal service reports the clock error.
     NotYet,
     /// The certificate is valid, and no renewal is due.
     Fresh,
@@ -142,7 +144,8 @@ pub enum CertificateStatus {
     RenewalDue,
     /// The certificate has expired. Only the renewal service accepts it.
     InGrace,
-    /// The grace period is over. The certificate is renewed only if it is its identity's most recent one.
+    /// The grace period after expiry is over. The certificate can be renewed only if no newer certificate has been
+    /// issued for the same identity.
     Expired,
 }
 
@@ -155,7 +158,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Reads an identity's files.
+    /// Parses an identity from its certificate chain and private key, both in PEM.
     pub fn from_pem(chain_pem: &str, key_pem: &str) -> Result<Self, IdentityError> {
         let chain = CertificateChain::from_pem(chain_pem)?;
         let parsed = NamedCertificate::read(chain.leaf()).map_err(|source| IdentityError::Certificate { source })?;
@@ -214,7 +217,7 @@ impl Identity {
         self.key.to_pem()
     }
 
-    /// A new key and a request for the same name, for a renewal.
+    /// Prepares a renewal: generates a new key, and a certificate request for this identity's SPIFFE id.
     pub fn renewal(&self) -> Result<PendingIdentity, RequestError> {
         PendingIdentity::new(self.parsed.id.clone())
     }
@@ -249,7 +252,7 @@ impl Identity {
     }
 }
 
-/// The earliest time at which any holder renews a certificate with this validity.
+/// The earliest time at which a certificate with this validity can be due for renewal, whatever its holder's jitter.
 pub const fn renewals_begin(validity: Validity) -> WallTime {
     let span_s = validity.span_s();
     WallTime(validity.not_before().0 + (span_s / 2 - span_s / JITTER_DIVISOR) * 1_000_000)

@@ -23,34 +23,34 @@ use super::key::PublicKey;
 use super::spiffe::{SpiffeError, SpiffeId, TrustDomain};
 use super::validity::Validity;
 
-/// The maximum size of a certificate or request. Ours have about 600 bytes.
+/// The maximum size of a certificate or certificate request. Those that Strongroom creates have about 600 bytes.
 pub const CERTIFICATE_BYTES_MAX: usize = 8 * 1024;
 
 /// The maximum length of a serial number in bytes (RFC 5280, section 4.1.2.2).
 pub const SERIAL_BYTES_MAX: usize = 20;
 
-/// Why no name can be read from a certificate.
+/// Why no SPIFFE id can be read from a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NameError {
     /// The certificate exceeds [`CERTIFICATE_BYTES_MAX`].
     #[error("the certificate is {len} bytes; the limit is {CERTIFICATE_BYTES_MAX}")]
     TooLong {
-        /// Bytes found.
+        /// The size of the certificate in bytes.
         len: usize,
     },
     /// The bytes are not a certificate, or contain values that Strongroom certificates never have.
     #[error("not a certificate of the expected form")]
     Malformed,
-    /// There is no alternative name.
+    /// The certificate has no subject alternative name.
     #[error("the certificate has no name")]
     NoName,
     /// There is more than one URI, so the subject is ambiguous.
     #[error("the certificate has {found} names instead of one")]
     ManyNames {
-        /// URIs found.
+        /// The number of URIs in the certificate.
         found: usize,
     },
-    /// There is a name of another kind, such as a host name.
+    /// The certificate has a subject alternative name that is not a URI, such as a host name.
     #[error("the certificate has a name that is not a URI")]
     ForeignName,
     /// The URI is not a Strongroom SPIFFE id.
@@ -107,7 +107,7 @@ impl FromStr for Serial {
     }
 }
 
-/// A parsed certificate. See the [module](self) for when it can be trusted.
+/// A parsed certificate. Its contents may be trusted only after its chain has been verified; see the [module](self).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedCertificate {
     /// The subject's id.
@@ -161,7 +161,7 @@ impl RootCertificate {
     }
 }
 
-/// Whether a key has signed a certificate in DER. The validity is not checked.
+/// Whether `signer` has signed the certificate `der`. The validity period is not checked.
 pub(super) fn is_signed_by(der: &[u8], signer: &PublicKey) -> bool {
     let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, signer.der_bytes());
     parse(der).is_ok_and(|it| key.verify(it.tbs_certificate.as_ref(), &it.signature_value.data).is_ok())

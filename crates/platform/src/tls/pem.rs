@@ -58,7 +58,7 @@ fn read<T: PemObject>(pem: &str, what: &'static str) -> Result<T, NotPem> {
 
 /// Encodes one PEM section.
 pub(super) fn write(label: &str, der: &[u8]) -> Zeroizing<String> {
-    // Reserve the full size, so that no reallocation leaves a copy behind.
+    // Reserve the full size, so that no reallocation leaves an unwiped copy of a private key in memory.
     let mut out = Zeroizing::new(String::with_capacity(der.len().div_ceil(LINE_BYTES) * 65 + 2 * label.len() + 64));
     for part in ["-----BEGIN ", label, "-----\n"] {
         out.push_str(part);

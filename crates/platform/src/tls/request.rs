@@ -29,7 +29,8 @@ use super::name::{CERTIFICATE_BYTES_MAX, NameError, p256_point, sole_uri};
 use super::pem::{self, NotPem};
 use super::spiffe::SpiffeId;
 
-/// The number of random bytes at the start of a leaf's serial number. The other ten bytes identify the leaf's key.
+/// The number of random bytes at the start of a leaf certificate's serial number. The other ten bytes identify the
+/// certificate's key.
 const SERIAL_RANDOM_BYTES: usize = 6;
 
 /// Why a certificate request can't be created or is rejected.
@@ -85,8 +86,8 @@ impl PendingIdentity {
         Self::with_key(id, PrivateKey::generate()?)
     }
 
-    /// Resumes with a saved key, for an offline signing ceremony that takes several days. The new request has the same
-    /// content as the first, and a new signature.
+    /// Recreates a pending identity from its saved key, because an offline signing ceremony can take several days. The
+    /// new certificate request has the same content as the original request, and a new signature.
     pub fn resume(id: SpiffeId, key_pem: &str) -> Result<Self, RequestError> {
         Self::with_key(id, PrivateKey::from_pem(key_pem)?)
     }
@@ -120,7 +121,7 @@ impl PendingIdentity {
         Identity::assemble(&self.id, chain, self.key)
     }
 
-    /// The issuer, once the root has signed its certificate.
+    /// Builds an `Issuer` from this key and the certificate that the root authority has signed for it.
     pub fn into_issuer(self, certificate_pem: &str) -> Result<Issuer, AuthorityError> {
         Issuer::assemble(&self.id, pem::read_certificate(certificate_pem)?, self.key)
     }
@@ -196,7 +197,7 @@ fn requested_id(request: &X509CertificationRequest<'_>) -> Result<SpiffeId, Requ
     id.map_err(|source| RequestError::Name { source })
 }
 
-/// A request whose sender holds the key and is authorised for the name.
+/// A verified certificate request: its sender holds the private key, and is authorised for the requested SPIFFE id.
 #[derive(Clone, Debug)]
 pub struct CheckedRequest {
     pub(super) id: SpiffeId,
@@ -222,8 +223,9 @@ impl CheckedRequest {
         self.bind_serial(serial) == serial
     }
 
-    /// Replaces the end of a random serial number with a digest of its start and this key. The coordinator records only
-    /// serial numbers, and this digest lets it recognise a key whose certificate never reached its host.
+    /// Binds a random serial number to this request's key: the trailing bytes are replaced with a digest of the leading
+    /// bytes and the public key. The coordinator records only serial numbers. The digest lets it recognise a key that
+    /// it has certified, even if the certificate never reached the host.
     pub(super) fn bind_serial(&self, mut serial: [u8; 16]) -> [u8; 16] {
         let (random, bound) = serial.split_at_mut(SERIAL_RANDOM_BYTES);
         let hash = digest(&SHA256, &[b"strongroom v1 serial\0".as_slice(), random, self.public.der_bytes()].concat());

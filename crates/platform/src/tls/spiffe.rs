@@ -11,13 +11,15 @@ use std::str::FromStr;
 use strongroom_core::entropy::{Entropy, EntropyError, random_array};
 use thiserror::Error;
 
-/// The maximum length of an id. SPIFFE allows 2,048 bytes, but ours appear in every audit entry.
+/// The maximum length of a SPIFFE id. The standard allows 2,048 bytes, but this limit is lower because an id appears in
+/// every audit entry.
 pub const SPIFFE_ID_BYTES_MAX: usize = 255;
 
 /// The maximum length of a trust domain, which leaves room for the rest of an id.
 pub const TRUST_DOMAIN_BYTES_MAX: usize = 128;
 
-/// The maximum length of a region. It equals that of a DNS label, because regions are often used as labels.
+/// The maximum length of a region name. It equals the limit for a DNS label, because region names are often used as
+/// labels.
 pub const REGION_BYTES_MAX: usize = 63;
 
 const SCHEME: &str = "spiffe://";
@@ -28,7 +30,7 @@ pub enum SpiffeError {
     /// The id exceeds [`SPIFFE_ID_BYTES_MAX`].
     #[error("the SPIFFE id is {len} bytes; the limit is {SPIFFE_ID_BYTES_MAX}")]
     TooLong {
-        /// Bytes found.
+        /// The length of the id in bytes.
         len: usize,
     },
     /// The scheme or the number of parts is wrong.
@@ -130,7 +132,7 @@ impl Role {
     /// All roles.
     pub const ALL: [Self; 5] = [Self::Coordinator, Self::Agent, Self::Depot, Self::Operator, Self::Issuer];
 
-    /// The role's part of an id.
+    /// The role as it is spelled in a SPIFFE id.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Coordinator => "coordinator",

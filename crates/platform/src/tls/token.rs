@@ -49,7 +49,8 @@ pub enum TokenError {
     /// A character is missing, or wrong.
     #[error("the join token is mistyped or truncated")]
     Mistyped,
-    /// A token was requested for an issuer, but issuers are signed by the root.
+    /// A token was requested for the issuer role. An issuer can't join with a token, because only the root authority
+    /// signs issuer certificates.
     #[error("an issuer can't join with a token")]
     ForIssuer,
     /// The requested lifetime is too short or too long.
@@ -81,7 +82,7 @@ impl fmt::Debug for TokenId {
 pub struct RootPin(pub [u8; 32]);
 
 impl RootPin {
-    /// The pin of a root.
+    /// Computes the pin (SHA-256) of a root certificate in DER.
     pub fn of(root_der: &[u8]) -> Self {
         Self(sha256(root_der))
     }
@@ -119,7 +120,7 @@ impl JoinToken {
         Ok((token, record))
     }
 
-    /// Generates a random token without a record, for hosts that are to trust this root.
+    /// Generates a random token that pins the root certificate `root_der`. Unlike `mint`, it creates no `TokenRecord`.
     pub fn draw(root_der: &[u8], entropy: &dyn Entropy) -> Result<Self, EntropyError> {
         let secret = Zeroizing::new(random_array(entropy)?);
         Ok(Self { id: TokenId(random_array(entropy)?), secret, pin: RootPin::of(root_der) })
@@ -169,7 +170,8 @@ impl JoinToken {
         self.id
     }
 
-    /// The secret. It must be sent only to a coordinator that is verified against the pin.
+    /// The token's secret. Send it only after verifying the coordinator against the root certificate that the token
+    /// pins.
     pub fn secret(&self) -> &[u8; 32] {
         &self.secret
     }
@@ -179,12 +181,12 @@ impl JoinToken {
         secret_hash(&self.secret)
     }
 
-    /// The pin of the root that the host is to trust.
+    /// The hash of the root certificate that the joining host must trust.
     pub const fn pin(&self) -> RootPin {
         self.pin
     }
 
-    /// Whether this is the root that the host is to trust.
+    /// Whether `root_der` is the root certificate that this token pins.
     pub fn pin_matches(&self, root_der: &[u8]) -> bool {
         self.pin.matches(root_der)
     }

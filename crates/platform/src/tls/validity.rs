@@ -19,7 +19,7 @@ const SECONDS_MAX: i64 = 253_402_300_799;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("{time} is out of range for a certificate: it is before 1970 or after 9999")]
 pub struct OutOfRange {
-    /// The time.
+    /// The time that is out of range.
     pub time: WallTime,
 }
 
@@ -58,12 +58,12 @@ impl Validity {
         Self { first: self.first.min(other.first), last: self.last }
     }
 
-    /// The first second.
+    /// The first second of the validity period.
     pub const fn not_before(self) -> WallTime {
         WallTime(self.first * MICROS)
     }
 
-    /// The last second.
+    /// The last second of the validity period.
     pub const fn not_after(self) -> WallTime {
         WallTime(self.last * MICROS)
     }
@@ -84,17 +84,17 @@ impl Validity {
         u64::try_from(past).ok().filter(|past| *past > 0).map(Duration::from_secs)
     }
 
-    /// Seconds from the first to the last.
+    /// The length of the validity period in seconds.
     pub(super) const fn span_s(self) -> i64 {
         self.last - self.first
     }
 
-    /// The first and the last second, as Unix times.
+    /// The first and the last second of the validity period, as Unix times.
     pub(super) fn edges_s(self) -> (u64, u64) {
         (self.first.unsigned_abs(), self.last.unsigned_abs())
     }
 
-    /// The last second, as a rustls time.
+    /// The last second of the validity period, as a rustls time.
     pub(super) fn last_unix(self) -> UnixTime {
         UnixTime::since_unix_epoch(Duration::from_secs(self.last.unsigned_abs()))
     }

@@ -142,7 +142,7 @@ impl PeerVerifier {
     }
 }
 
-/// Builds rustls's client verifier, which is its only way to check a chain for client authentication.
+/// Builds rustls's client certificate verifier. rustls offers no other way to check a chain for client authentication.
 fn client_chains(
     bundle: &TrustBundle,
     provider: Arc<CryptoProvider>,

@@ -100,7 +100,7 @@ impl Dialer {
         if self.is_blocked(network) {
             return with_timeout(self.over_tcp(to)).await;
         }
-        // Fused, so that polling it after it has failed stays pending.
+        // Fuse the QUIC attempt, so that it returns `Pending` if it is polled again after it has failed.
         let mut quic = pin!(self.over_quic(to, mtu).fuse());
         let later = async {
             pause(HEAD_START).await;

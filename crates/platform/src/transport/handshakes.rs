@@ -15,18 +15,19 @@ use crate::clock::MonotonicTime;
 pub const HANDSHAKES_MAX: usize = 1_024;
 /// Each origin is limited to a quarter of the handshakes, so that no single origin can use them all.
 const ORIGIN_SHARE_DIVISOR: usize = 4;
-/// The age at which a handshake counts as stalled. A new handshake can then evict it, even if both have the same origin
-/// or their origins have about equally many handshakes.
+/// The age at which a handshake counts as stalled. A new handshake may evict a stalled one, even if both come from the
+/// same network origin, or from origins with about equally many handshakes in progress.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
 
 /// The decision about a new handshake.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Admission<T> {
-    /// It is admitted, because there is room.
+    /// The new handshake is admitted, because no limit has been reached.
     Free,
-    /// It is admitted in place of this handshake, which the caller must abort.
+    /// The new handshake is admitted, and evicts the handshake with this handle. The caller must abort the evicted
+    /// handshake.
     InPlaceOf(T),
-    /// It is rejected.
+    /// The new handshake is rejected.
     Refused,
 }
 
@@ -34,7 +35,7 @@ pub enum Admission<T> {
 pub struct Handshakes<T> {
     in_progress: BTreeMap<Origin, VecDeque<(MonotonicTime, T)>>,
     number: usize,
-    /// The limits in total and per origin.
+    /// The maximum numbers of concurrent handshakes: in total, and per network origin.
     most: (usize, usize),
 }
 

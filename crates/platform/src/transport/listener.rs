@@ -120,8 +120,8 @@ impl Acceptor {
         let out = self.out.clone();
         let shaking = tokio::spawn(async move {
             match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await {
-                // Deliver in a separate task, to free the handshake's slot. The send fails only if the listener is
-                // gone.
+                // Send the connection to the listener from a separate task, so that this task ends and no longer counts
+                // as a handshake in progress. The send fails only if the listener is gone.
                 Ok(Ok(connection)) => drop(tokio::spawn(async move { out.send(connection).await })),
                 Ok(Err(error)) => tracing::debug!(%from, %error, "a connection did not come to be"),
                 Err(_) => tracing::debug!(%from, "a handshake took too long"),
@@ -149,7 +149,8 @@ async fn handshake_tcp(stream: TcpStream, tls: TlsAcceptor, slots: Slots) -> io:
     let stream = tls.accept(stream).await?;
     let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let peer = PeerIdentity::of_connection(shown).map_err(unauthenticated)?;
-    // The kernel manages and budgets a TCP connection's window.
+    // Reserve no receive window from the listener's budget, because the kernel manages and limits a TCP connection's
+    // window.
     let slot = slots.take(&peer, 0)?;
     let (incoming, outgoing) = tokio::io::split(stream);
     Ok(slot.attach_to(

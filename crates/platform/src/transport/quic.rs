@@ -32,16 +32,16 @@ use crate::tls::PeerIdentity;
 /// The requested socket buffer size: about 30 ms at 1 Gbit/s.
 pub const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 
-/// 1 Gbit/s.
+/// The throughput for which receive windows are sized: 1 Gbit/s.
 const BYTES_PER_US: u128 = 125;
 /// The number of client packets per acknowledgement. An acknowledgement costs both sides as much as a data packet.
 const PACKETS_PER_ACK: u32 = 10;
 /// How long an acknowledgement waits for `PACKETS_PER_ACK` packets. If losses keep the congestion window below that
 /// many packets, this delay is added to each round trip.
 const ACK_DELAY_MAX: Duration = Duration::from_millis(5);
-/// The largest datagram on a route with jumbo frames. `quinn` passes ten at once to the system, which accepts 65,507
-/// bytes per call. A larger size would pass MTU discovery, whose probes are sent singly, and then the batches of data
-/// would be lost silently.
+/// The largest datagram on a route with jumbo frames. `quinn` passes ten datagrams at once to the system, which accepts
+/// 65,507 bytes per call. A larger size would still pass MTU discovery, which sends its probes one at a time. Batches
+/// of ten would then exceed the limit and be lost silently.
 const DATAGRAM_BYTES_MAX: u16 = 6_500;
 /// The size of the IPv6 and UDP headers.
 const HEADER_BYTES: u32 = 48;
@@ -79,7 +79,7 @@ fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
 }
 
 /// The stateless reset secret, which a listener keeps across restarts. After a crash, the new listener can then reset
-/// the old one's connections (RFC 9000 §10.3), so that peers need not wait for the idle timeout.
+/// the crashed listener's connections (RFC 9000 §10.3), so that peers need not wait for the idle timeout.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct ResetSecret([u8; 32]);
 
@@ -162,7 +162,8 @@ pub(super) fn for_route(mut client: quinn::ClientConfig, mtu: u32, is_bbr: bool)
     if is_bbr {
         transport.congestion_controller_factory(Arc::new(BbrConfig::default()));
     }
-    // On other routes, a higher bound would only slow down path MTU discovery (RFC 8899).
+    // Probe for large datagrams only on a route with jumbo frames. On other routes, a higher upper bound would only
+    // slow down path MTU discovery (RFC 8899).
     if mtu >= u32::from(DATAGRAM_BYTES_MAX) + HEADER_BYTES {
         let mut search = MtuDiscoveryConfig::default();
         search.upper_bound(DATAGRAM_BYTES_MAX);
@@ -197,8 +198,8 @@ pub(super) fn connection(peer: PeerIdentity, (send, receive): (SendStream, RecvS
     }
 }
 
-/// Makes reads fail once the peer's address changes. QUIC negotiates migration before the peer is authenticated, so it
-/// has to be refused here.
+/// Makes reads fail once the peer's address changes. QUIC negotiates connection migration before the peer's identity is
+/// known, so migration can't be disabled for individual peers in the handshake.
 pub(super) fn without_migration(of: quinn::Connection, incoming: Incoming) -> Incoming {
     Box::new(FixedAddressReader { address: of.remote_address(), of, incoming })
 }

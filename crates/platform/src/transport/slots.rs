@@ -18,18 +18,18 @@ use tokio::io::{AsyncRead, ReadBuf};
 use super::{Connection, Incoming, SOCKET_BUFFER_BYTES, WINDOWS_BYTES};
 use crate::tls::PeerIdentity;
 
-/// The window that every connection has, even before its handshake.
+/// The minimum receive window, which every connection has even before its handshake.
 pub(super) const WINDOW_BYTES_MIN: u32 = 64 << 10;
 const SLOTS_MAX: u32 = 1_024;
 const SLOTS_PER_PEER_MAX: u32 = SLOTS_MAX / 8;
-/// The budget that is shared beyond the minimum windows.
+/// The part of the receive window budget that is left to share after every connection slot has its minimum window.
 const SHARED_BYTES: u32 = WINDOWS_BYTES - SLOTS_MAX * WINDOW_BYTES_MIN;
-/// A new connection gets at most the remaining budget divided by this number.
+/// A new connection gets at most the unallocated receive window budget divided by this number.
 const BUDGET_DIVISOR: u32 = 12;
 /// The assumed maximum throughput of all peers together: 10 Gbit/s.
 const BYTES_PER_US: u128 = 1_250;
 
-/// The slots of one listener, by peer. Clones are handles to the same slots.
+/// The connection slots of one listener, by peer. Clones are handles to the same slots.
 #[derive(Clone, Default)]
 pub(super) struct Slots(Arc<Mutex<BTreeMap<String, Usage>>>);
 
@@ -51,7 +51,7 @@ impl Slots {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a slot with a window of up to `wanted` bytes.
+    /// Takes a connection slot for `peer`, with a receive window of up to `wanted` bytes.
     pub(super) fn take(&self, peer: &PeerIdentity, wanted: u32) -> io::Result<Slot> {
         let (peer, mut taken) = (peer.id.to_string(), self.taken());
         let own = taken.get(&peer).copied().unwrap_or_default();
@@ -67,7 +67,7 @@ impl Slots {
 }
 
 impl Slot {
-    /// The maximum number of bytes in flight.
+    /// The receive window reserved for this slot: the most bytes that its connection may ever have in flight.
     const fn window(&self) -> u32 {
         WINDOW_BYTES_MIN + self.bytes
     }
@@ -81,7 +81,8 @@ impl Slot {
         u32::try_from(room / parts).unwrap_or(u32::MAX).clamp(WINDOW_BYTES_MIN, self.window())
     }
 
-    /// Sets a connection's receive window to its share, and returns that size in bytes.
+    /// Sets the QUIC connection's receive window to this slot's current fair share, and returns the window's size in
+    /// bytes.
     pub(super) fn grant(&self, quic: &quinn::Connection) -> usize {
         let share = self.share(quic.min_rtt());
         quic.set_receive_window(share.into());
@@ -117,8 +118,8 @@ struct SlotReader {
 struct Window {
     quic: quinn::Connection,
     bytes: usize,
-    /// Bytes to read before the window changes again. Growing the window before a reduction has taken effect would add
-    /// to the earlier grant.
+    /// The number of bytes to read before the receive window may be resized again. If the window grew before a
+    /// reduction had taken effect, the increase would be added to the credit that the peer was granted earlier.
     unread: usize,
 }
 

@@ -94,7 +94,8 @@ async fn an_unexpected_peer_is_refused_over_quic_and_tcp() {
     let world = World::new();
     let (dialer, mut at) = (dialer(&world, Role::Operator), listener(&world).await);
     for address in [at.address(), without_udp(at.address()).await] {
-        // The client's side of the handshake completes before the server has verified it.
+        // The client's side of the handshake completes before the server has verified the client, so the rejection may
+        // appear only at the first read.
         let refused = match dialer.dial(&address.to_string()).await {
             Ok(Connection { mut incoming, mut outgoing, .. }) => {
                 drop(outgoing.write_all(b"let me in").await);
@@ -116,7 +117,7 @@ async fn stalled_handshakes_do_not_block_other_clients() {
     for _ in 0..300 {
         silent.push(TcpStream::connect(at.address()).await.unwrap());
     }
-    // After a while, stalled handshakes can be evicted even by the same origin.
+    // After a while, a new handshake can evict a stalled one even if both come from the same address.
     world.clock.advance(Duration::from_secs(5));
     let address = at.address();
     assert_eq!(echo(&world, &dialer, &mut at, address).await, TransportKind::Quic);

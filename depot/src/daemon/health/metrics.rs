@@ -13,7 +13,7 @@ use crate::server::ServerCounters;
 /// The depot's state at one moment.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DepotMetrics {
-    /// The stored data; `None` before the first count.
+    /// The number of stored bytes and packs; `None` until the files have been counted for the first time.
     pub(super) held: Option<Holdings>,
     /// The configured capacity in bytes.
     pub(super) capacity_bytes: u64,

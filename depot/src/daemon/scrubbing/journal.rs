@@ -1,4 +1,4 @@
-//! Scrubs the journal segments that no snapshot has absorbed, and replaces damaged ones with a peer's.
+//! Scrubs the journal segments that no snapshot has absorbed, and replaces damaged ones with copies from a peer depot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +8,15 @@ use strongroom_retention::Sequences;
 
 use crate::server::{ExtendedSourceOrder, Maintenance, Refusal};
 
-/// The slice that contains all segments, because spreading them over slices would cost a listing for each slice.
+/// The scrub slice (one of 256 groups of files) that contains all journal segments. Spreading the segments over the
+/// slices would require listing them again for each slice.
 pub(super) const SLICE: u8 = u8::MAX;
 
-/// The damaged segments of a depot.
+/// The state of the scrub of a depot's journal segments, including the segments found to be damaged.
 #[derive(Default)]
 pub(super) struct JournalScrub {
-    /// Whether a full pass over the segments is due. Only the coordinator knows which segments are needed.
+    /// Whether a scrub of all journal segments is due. It stays due until the coordinator is reachable, because only
+    /// the coordinator knows which segments are needed.
     pub(super) is_due: bool,
     damaged: BTreeMap<SourceId, BTreeSet<SegmentName>>,
 }
@@ -24,13 +26,13 @@ impl JournalScrub {
         self.damaged.values().map(BTreeSet::len).sum()
     }
 
-    /// Whether a later pass has work to do.
+    /// Whether the journal scrub has work left: a full pass is due, or damaged segments await repair.
     pub(super) fn is_pending(&self) -> bool {
         self.is_due || !self.damaged.is_empty()
     }
 
-    /// Scrubs all chains if a full pass is due, and otherwise only the damaged ones. Returns the number of repaired
-    /// segments.
+    /// Scrubs all chains of journal segments if a full pass is due, and otherwise only the chains with a damaged
+    /// segment. Returns the number of repaired segments.
     pub(super) async fn run(&mut self, maintenance: &Maintenance) -> u64 {
         if !self.is_pending() {
             return 0;
@@ -65,7 +67,8 @@ fn bases_of(names: &BTreeSet<SegmentName>) -> Sequences {
     names.iter().map(|name| name.base_sequence).collect()
 }
 
-/// Updates `damaged`, and returns the number of repaired segments.
+/// Scrubs the journal segments that follow the snapshots in `bases`, and repairs them from peer depots. Sets `damaged`
+/// to the segments that are still damaged, and returns the number repaired.
 async fn scrub(
     Maintenance { server, group, neighbours, .. }: &Maintenance,
     ordered: &ExtendedSourceOrder,

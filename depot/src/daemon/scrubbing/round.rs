@@ -1,4 +1,4 @@
-//! Tracks a scrub's progress and decides when its next slice is due.
+//! Tracks a scrub's progress and decides when its next slice (1/256 of the files) is due.
 //!
 //! This is the state that survives a restart. The caller passes the time and does all file access.
 
@@ -8,20 +8,21 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use strongroom_core::time::WallTime;
 
-/// Microseconds between slices, so that 256 slices take thirty days.
+/// The interval in microseconds between scrubbing one slice of the files and the next, so that all 256 slices take
+/// thirty days.
 const SLICE_US: i64 = 30 * 24 * 3_600 * 1_000_000 / 256;
 
 /// One scrub pass over all files of a depot, with the totals of earlier passes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
-    /// When the round's first slice was due.
+    /// The time at which this scrub round was scheduled to begin.
     begun: WallTime,
-    /// The next slice to read.
+    /// The next of the 256 slices (groups of files) to scrub.
     pub(super) slice: u8,
-    /// The number of the latest request that was started.
+    /// The number of the latest scrub request for which a round was started.
     #[serde(default)]
     pub(super) asked: u64,
-    /// Whether the round was requested, and therefore runs without pauses.
+    /// Whether an operator requested this scrub round, which therefore runs without pauses.
     #[serde(default)]
     pub is_hurried: bool,
     /// When the previous round ended.
@@ -30,7 +31,8 @@ pub struct Round {
     /// Number of damaged files that are not repaired yet.
     #[serde(default)]
     pub damaged: u64,
-    /// Slices that contain damaged files, or files hidden by damage. A restarted process reads them first.
+    /// The slices (groups of files) that contain damaged files, or files that the scrub could not reach because of
+    /// other damage. A restarted process scrubs these slices first.
     #[serde(default)]
     pub(super) suspects: BTreeSet<u8>,
     /// Number of repaired files, over all rounds.
@@ -53,12 +55,12 @@ impl Round {
         })
     }
 
-    /// Returns the percentage of slices that have been read.
+    /// Returns the progress of this scrub round as a percentage.
     pub fn percent(&self) -> u64 {
         u64::from(self.slice) * 100 / 256
     }
 
-    /// Returns how long the next slice has been overdue.
+    /// Returns how far the scrub is behind schedule.
     pub fn late(&self, now: WallTime) -> Duration {
         Duration::from_micros(u64::try_from(self.late_us(now)).unwrap_or_default())
     }
@@ -67,13 +69,14 @@ impl Round {
         now.0.saturating_sub(self.begun.0).saturating_sub(SLICE_US * i64::from(self.slice))
     }
 
-    /// Returns the slice that is due, if any. A request with a new number starts a new round, but only after any
-    /// requested round in progress has ended.
+    /// Returns the slice of files that is due to be scrubbed, if any. `asked` is the number of the latest scrub
+    /// request. A new number starts a new round, but not while a round for an earlier request is still in progress.
     pub(super) fn due(&mut self, asked: Option<u64>, now: WallTime) -> Option<u8> {
         if let Some(asked) = asked.filter(|asked| *asked != self.asked && !self.is_hurried) {
             (self.asked, self.is_hurried, self.begun, self.slice) = (asked, true, now, 0);
         }
-        // Setting the clock back must not stall the scrub for the same length of time.
+        // If the clock was set back, move the schedule back too. The scrub would otherwise stall until the clock had
+        // caught up.
         if self.late_us(now) < -SLICE_US {
             self.begun = WallTime(now.0.saturating_sub(SLICE_US * i64::from(self.slice)));
         }

@@ -57,8 +57,8 @@ pub(crate) async fn read(folder: &StoredSource, slice: u8, is_hurried: bool, dam
                 damage.packs.push(pack);
             }
             Err(error) if error.is_outage() => return interrupted(source, &error),
-            // A replacement is verified before it overwrites this pack, so treating a transient disk error as damage is
-            // harmless.
+            // Treating a transient disk error as damage is harmless, because the repair verifies a replacement before
+            // it overwrites this pack.
             Err(error) => {
                 tracing::error!(%source, pack = %pack.pack, %error, finding = "copy_damaged", "a pack can't be read");
                 damage.packs.push(pack);
@@ -72,8 +72,9 @@ pub(crate) async fn read(folder: &StoredSource, slice: u8, is_hurried: bool, dam
     Some(bytes)
 }
 
-/// Returns the slice's packs that the source's manifests list, and the damage found in the keyring and the manifests.
-/// Manifests that are in the slice or that list its packs are verified in full.
+/// Reads the source's manifests to find the packs that belong to scrub slice `slice`. Returns those packs, and any
+/// damage found in the keyring and the manifests. A manifest is verified in full if it belongs to the slice, or lists a
+/// pack that does.
 fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Damage)> {
     let StoredSource { source, depot, local, sequences } = stored;
     if let Some(local) = local {
@@ -113,7 +114,8 @@ fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Dam
             Ok(_) if collected.contains(sequence) => {}
             Ok(packs) => named.extend(packs.into_iter().map(|it| (it.pack, it))),
             Err(DepotError::Backend(error)) if error.is_outage() => return interrupted(*source, &error),
-            // The source was erased, or its surplus copy removed, since the listing.
+            // The manifest was deleted after it was listed: the source was erased, or this depot's copy was removed as
+            // surplus.
             Err(DepotError::Backend(BackendError::NoManifest { .. })) => {}
             Err(error) => {
                 tracing::error!(%source, sequence, %error, finding = "copy_damaged", "a manifest is corrupt");

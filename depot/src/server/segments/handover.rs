@@ -1,8 +1,10 @@
-//! Keeps a surplus or forbidden copy until every replica has copied its unabsorbed segments.
+//! Delays the removal of a source's surplus or forbidden copy until every replica (a depot assigned the source) has
+//! copied the journal segments that no snapshot has absorbed.
 //!
-//! The coordinator releases a copy based only on the receipts of snapshots, and a depot that the residency policy
-//! forbids is not allowed to read from its peers. Each replica therefore acknowledges the listing that it has copied.
-//! It does so on every pass, so nothing needs to survive a restart.
+//! The coordinator can't ensure this, because it releases a copy based only on the receipts of snapshots. Nor can this
+//! depot inspect the replicas, because a depot that the residency policy forbids may not read from its peers. Each
+//! replica therefore acknowledges the list of segments that it has copied. It does so on every replication pass, so
+//! nothing needs to survive a restart.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -19,11 +21,12 @@ use crate::backend::BackendError;
 use crate::gc::Collector;
 use crate::server::collection::locked;
 
-/// The sequence number that marks an acknowledgement. No snapshot has it.
+/// The base sequence number of the special segment name with which a peer depot acknowledges that it has copied the
+/// listed segments. No snapshot has this number.
 pub(in crate::server) const ACKNOWLEDGEMENT: u64 = u64::MAX;
 
-/// Returns the segment name that acknowledges a listing. To send it, a replica requests a listing that starts at this
-/// name, and gets an empty reply.
+/// Returns the special segment name with which a depot acknowledges that it has copied the `listed` segments from a
+/// peer. The depot sends the acknowledgement as a request to list segments from this name on, and gets an empty reply.
 pub(super) fn acknowledgement(profile: CipherSuite, listed: &[StoredSegment]) -> SegmentName {
     let names: String = listed.iter().map(|it| it.name.file_name()).collect();
     let hash = labelled_hash(profile, "segment listing", names.as_bytes());
@@ -31,7 +34,8 @@ pub(super) fn acknowledgement(profile: CipherSuite, listed: &[StoredSegment]) ->
     SegmentName { base_sequence: ACKNOWLEDGEMENT, base, number: 0 }
 }
 
-/// The latest order's information about a source, and each peer's latest acknowledgement.
+/// Tracks whether a source's assigned depots have copied this depot's journal segments. Holds fields of the latest
+/// deletion order, and each peer's latest acknowledgement.
 #[derive(Clone, Default)]
 struct Handover {
     newest: u64,
@@ -40,7 +44,7 @@ struct Handover {
     acknowledged: BTreeMap<DepotId, SegmentName>,
 }
 
-/// The handover of each source.
+/// For each source, the progress of handing this depot's journal segments over to the assigned depots.
 #[derive(Default)]
 pub(in crate::server) struct Handovers(Mutex<BTreeMap<SourceId, Handover>>);
 
@@ -51,7 +55,8 @@ impl Handovers {
         handover.newest = order.newest;
         handover.unabsorbed = order.unabsorbed();
         handover.replicas.clone_from(&order.replicas);
-        // A peer may have deleted its own copy since.
+        // Discard acknowledgements that no longer apply, because a peer may have deleted its own copy after it
+        // acknowledged.
         handover.acknowledged.retain(|peer, _| order.role != Role::Replica && order.replicas.contains(peer));
     }
 
@@ -59,7 +64,8 @@ impl Handovers {
         locked(&self.0).entry(source).or_default().acknowledged.insert(peer, name);
     }
 
-    /// Whether the replicas have every unabsorbed segment of this copy. `newest` is the source's newest snapshot.
+    /// Whether the source's assigned depots have copied all of this depot's journal segments that no snapshot has
+    /// absorbed. `newest` is the sequence number of the source's newest snapshot.
     pub(in crate::server) fn is_complete(
         &self,
         copy: Collector<'_>,
@@ -68,7 +74,8 @@ impl Handovers {
     ) -> Result<bool, BackendError> {
         let (source, backend) = (copy.source, copy.depot.backend());
         let handover = locked(&self.0).get(&source).cloned().unwrap_or_default();
-        // Segments of snapshots newer than the latest order count as unabsorbed.
+        // The latest deletion order says nothing about snapshots newer than itself, so treat the segments that follow
+        // those snapshots as not yet absorbed.
         let bases = handover.unabsorbed.union(&Sequences::range(handover.newest.saturating_add(1), newest));
         let listed = list_after_bases(backend.as_ref(), source, &bases)?;
         let (expected, replicas) = (acknowledgement(profile, &listed), &handover.replicas);

@@ -1,7 +1,8 @@
-//! Copies the segments that no snapshot has absorbed from peer depots, and finds damaged ones.
+//! Copies from peer depots the journal segments that no snapshot has absorbed, and finds damaged segments.
 //!
-//! The coordinator has no receipts for segments. A depot therefore copies a peer's segments before any of its snapshots:
-//! once those are confirmed, an operator may retire the peer. The peer itself waits for an acknowledgement.
+//! The coordinator has no receipts for segments. A depot therefore copies a peer's segments before any of the peer's
+//! snapshots: once the snapshots are confirmed, an operator may retire the peer. Before the peer deletes its own copy,
+//! it waits for an acknowledgement that the segments were copied.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
@@ -58,8 +59,8 @@ impl Server {
         copied.await?
     }
 
-    /// Reads the segments that follow the snapshots in `bases`. Returns the corrupt ones, and one name for each hole in
-    /// a chain.
+    /// Reads the journal segments that follow the snapshots in `bases`. Returns the names of the corrupt segments, and
+    /// the name of one missing segment for each gap in a chain.
     pub(crate) async fn scrub_segments(
         &self,
         ordered: &ExtendedSourceOrder,
@@ -90,15 +91,15 @@ impl Server {
 struct Replication {
     store: SegmentStore,
     runtime: Handle,
-    /// The limit in bytes per second.
+    /// The replication rate limit in bytes per second.
     rate: Option<NonZeroU64>,
     bases: Sequences,
     here: BTreeSet<SegmentName>,
 }
 
 impl Replication {
-    /// Copies missing segments from a peer. Returns `false` if the peer may have more than was read. Errors are local
-    /// failures.
+    /// Copies missing journal segments from a peer depot. Returns `false` if the peer may have segments that could not
+    /// be read. Returns an error only for a failure in this depot.
     fn copy_from(&mut self, id: DepotId, peer: &Depot) -> Result<bool, Refusal> {
         let (source, signers) = (self.store.source, self.store.welcome.signers());
         let mut missing = match list_after_bases(peer.backend().as_ref(), source, &self.bases) {

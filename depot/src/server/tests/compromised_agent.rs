@@ -1,5 +1,5 @@
-//! Tests against a compromised agent, which has its identity, its source's keys and a live upload, and ignores the
-//! protocol.
+//! Tests against a compromised agent that ignores the protocol. It has a valid TLS identity, its source's keys and an
+//! authorised upload.
 
 use strongroom_core::fetch::{FetchRequest, Part};
 use strongroom_core::upload::{FrameHead, ToAgent, ToDepot};
@@ -8,7 +8,7 @@ use tokio::io::AsyncWriteExt as _;
 
 use super::*;
 
-/// One attempt: its description, and the bytes that the agent sends after its opening frame.
+/// One attack by the compromised agent: its description, and the bytes that the agent sends after its opening frame.
 type Attempt = (&'static str, Vec<u8>);
 
 /// Returns the stored packs, manifests and keyrings with their contents.
@@ -28,8 +28,8 @@ fn stored_files(disk: &SimDisk) -> BTreeMap<String, Vec<u8>> {
     files
 }
 
-/// Sends bytes on a new connection, and returns the depot's replies until the depot closes it. If this end closed
-/// first, the depot might not process the bytes.
+/// Sends bytes on a new connection, and returns the depot's replies until the depot closes the connection. If the
+/// test's end closed first, the depot might not process the bytes.
 async fn exchange(server: &Arc<Server>, sent: &[u8]) -> Vec<ToAgent> {
     let Connection { mut incoming, mut outgoing, .. } = dial(server, 1);
     let speaking = async {
@@ -197,7 +197,7 @@ async fn a_compromised_agent_cannot_replace_files_or_get_receipts_for_absent_pac
     assert_eq!(before.len(), 6, "three packs, a manifest, a keyring and its spare");
     world.cluster.receipts.lock().unwrap().clear();
     let attempts = broken_frames(&world).into_iter().chain(forgeries(&world));
-    // Any broken connection can end with half a frame.
+    // Half a frame is not evidence of an attack, because any broken connection can end that way.
     send_and_close(&server, &frames(&[ToDepot::Data(vec![0; 1_000])])[..15]).await;
     let mut tried = 0;
     for (epoch, (what, sent)) in (10..).zip(attempts) {

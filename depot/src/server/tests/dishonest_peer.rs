@@ -121,7 +121,7 @@ async fn data_from_a_dishonest_depot_is_never_stored_or_signed_for() {
         let other = world.serve_at(empty.clone());
         world.cluster.receipts.lock().unwrap().clear();
         let filled = other.fill(world.charge(), vec![(OTHER, remote(&liar, "depot", 3))]).await;
-        // A merely missing file is not reported here: detecting that is the job of a challenge.
+        // Replication does not report a peer for a file that is merely missing. Challenges detect missing files.
         let is_lie = !["a pack that is gone", "no keyring"].contains(&what);
         assert_eq!(world.cluster.reported().contains(&(FalseCopy, Suspect::Depot(OTHER))), is_lie, "{what}");
         assert!(!matches!(filled, Ok(Replicated { snapshots: 1.., .. })), "{what}: {filled:?}");

@@ -19,7 +19,7 @@ use crate::gc::Collector;
 
 const LOCKED: &str = "x-amz-bucket-object-lock-enabled: true\r\n";
 
-/// A running store with the bucket `depot`.
+/// A running object store emulator with a bucket named `depot`.
 pub(super) struct Bucket {
     server: Emulator,
     credentials: (TempDir, String),
@@ -30,7 +30,8 @@ impl Bucket {
         let server = Emulator::seaweedfs(test)?;
         server.make_bucket("depot", headers);
         let bucket = Self { server, credentials: s3_credentials() };
-        // SeaweedFS holds back the second put until about 15 s after its start, longer than a depot allows for opening an upload.
+        // Warm up the store. SeaweedFS delays its second PUT until about 15 s after it starts, which is longer than a
+        // depot's timeout for opening an upload.
         for sequence in 1..=2 {
             bucket.backend("warm-up").put_manifest(SOURCE, sequence, b"warm-up").unwrap();
         }
@@ -47,7 +48,8 @@ impl Bucket {
         Arc::new(ObjectBackend::open(&location, Arc::new(SystemClock)).unwrap())
     }
 
-    /// Sends a request without a body for a file of the test source under the prefix `p`.
+    /// Sends the object store an HTTP request without a body. `path` names a file of the test source, under the bucket
+    /// prefix `p`.
     fn request(&self, method: &str, path: &str) -> String {
         let (status, response) = self.server.ask(method, &format!("/depot/p/{}/{SOURCE}/{path}", Domain::id()), "");
         assert!((200..300).contains(&status), "{response}");
@@ -94,7 +96,7 @@ impl Daemon {
         self.repositories.find(source, Domain::id(), CipherSuite::Blake3).unwrap()
     }
 
-    /// Scrubs the slices that hold the test source's files.
+    /// Scrubs the test source's files, and returns the damage found.
     pub(super) async fn scrub(&self, world: &World) -> Damage {
         let (all, failed) = self.repositories.all();
         assert_eq!(failed, 0);
@@ -160,7 +162,7 @@ async fn slow_the_scrub_repairs_objects_and_does_not_treat_an_outage_as_damage()
     upload(&world, &peer, 1).await;
     let daemon = Daemon::open(&settings(Some(bucket.url("p") + "&lock=compliance&lock_days=1&retry_seconds=2")));
     upload(&world, &daemon.serve(&world), 1).await;
-    // A server repairs nothing while it has an open upload.
+    // Start a new server, because a server repairs nothing while it has an open upload.
     let server = daemon.serve(&world);
     assert_eq!(daemon.scrub(&world).await, Damage::default());
     let repair = async |damage| server.mend(world.charge(), vec![(OTHER, remote(&peer, "depot", 3))], damage).await;

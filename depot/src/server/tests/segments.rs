@@ -103,7 +103,7 @@ async fn a_surplus_copy_stays_until_the_replica_has_all_its_unabsorbed_segments(
     };
     let left_after_removal = async || {
         leaving.collections.repeat(SOURCE);
-        // The pass is interrupted for as long as the replica's connection is open.
+        // Retry the deletion order in a loop, because it can't finish while the replica's connection is still open.
         let ordered = SourceOrder { source: SOURCE, welcome: assignment.welcome.clone(), order: order.clone() };
         let pass = async {
             while !leaving.execute_order(ordered.clone()).await {

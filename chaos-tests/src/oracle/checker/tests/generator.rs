@@ -325,7 +325,8 @@ impl Object for Claim {
     }
 }
 
-/// A coin. An unobserved toss may leave either side up, so a lost operation can lead to several states.
+/// The specification of a coin. A toss whose response was lost may leave either side up, so one operation can lead to
+/// several states.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Coin;
 

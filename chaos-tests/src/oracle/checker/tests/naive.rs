@@ -1,4 +1,4 @@
-//! A brute-force reference checker that tries every order with every subset of the lost operations.
+//! A brute-force reference checker that tries every order with every subset of the operations that got no response.
 //!
 //! It shares nothing with the real checker: no partitioning by key, linked list, memoisation, pruning or lookahead
 //! state. It is therefore only practical for a few operations.
@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use crate::oracle::spec::Spec;
 use crate::oracle::{Operation, Outcome};
 
-/// Whether some order explains all responses.
+/// Whether some sequential order of the operations produces all recorded responses.
 pub(super) fn is_linearizable<S: Spec>(spec: &S, operations: &[Operation<S::Input, S::Output>]) -> bool {
     arrange(spec, operations, &mut Vec::new())
 }
 
-/// Tries every extension of `order`.
+/// Whether appending further operations to the sequence `order` can yield a valid linearization. Tries every
+/// possibility.
 fn arrange<S: Spec>(spec: &S, operations: &[Operation<S::Input, S::Output>], order: &mut Vec<usize>) -> bool {
     let is_whole = (0..operations.len()).all(|at| answered(&operations[at]).is_none() || order.contains(&at));
     if is_whole && respects_real_time(operations, order) && explains(spec, operations, order) {
@@ -30,7 +31,7 @@ fn arrange<S: Spec>(spec: &S, operations: &[Operation<S::Input, S::Output>], ord
     })
 }
 
-/// Whether `order` respects real time: no operation precedes one that completed before it was invoked.
+/// Whether `order` respects real time: if operation A completed before B was invoked, A comes before B.
 fn respects_real_time<I, O>(operations: &[Operation<I, O>], order: &[usize]) -> bool {
     order.iter().enumerate().all(|(place, earlier)| {
         let invoked = operations[*earlier].invoked.order;
@@ -38,7 +39,8 @@ fn respects_real_time<I, O>(operations: &[Operation<I, O>], order: &[usize]) -> 
     })
 }
 
-/// Whether this order produces the recorded responses for some outcome of the lost operations.
+/// Whether running the operations in `order` can produce the recorded responses. An operation without a response may
+/// have any of its possible outcomes.
 fn explains<S: Spec>(spec: &S, operations: &[Operation<S::Input, S::Output>], order: &[usize]) -> bool {
     let mut worlds: Vec<BTreeMap<S::Key, S::State>> = vec![BTreeMap::new()];
     for at in order {

@@ -23,8 +23,8 @@ fn small_workload(rng: &mut SeededRng) -> Workload {
     }
 }
 
-/// Compares both checkers on original and mutated histories. The mutated histories must include many linearizable ones
-/// and many violations.
+/// Compares the real checker with the brute-force checker on original and mutated histories. The mutated histories must
+/// include many linearizable ones and many violations.
 fn assert_matches_naive_checker<W, S>(world: &W, spec: &S)
 where
     W: Object,
@@ -58,7 +58,8 @@ where
     assert!(right > SEEDS / 2 && wrong > SEEDS / 4, "{right} right, {wrong} wrong");
 }
 
-/// Returns the operations that remain after shrinking a violation, as of the truncation point.
+/// Shrinks a non-linearizable history, and returns the remaining operations. Responses that came after the end of the
+/// shrunk history are omitted.
 fn shrunk<S>(spec: &S, key: &S::Key, operations: &[OperationOf<S>]) -> Vec<OperationOf<S>>
 where
     S: Spec<Input: Clone, Output: Clone>,

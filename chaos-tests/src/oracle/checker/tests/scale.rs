@@ -10,7 +10,7 @@ const ONE_KEY: Workload = Workload { clients: 10, operations: 2_000, in_flight_m
 const ONE_KEY_WITH_LOSSES: Workload = Workload { lost_percent: 1, ..ONE_KEY };
 const SEEDS: u64 = 5;
 
-/// Returns the largest step count over several linearizable histories of this shape.
+/// Generates several linearizable histories for `workload`, and returns the most search steps that any of them needed.
 fn steps_max<W, S>(world: &W, spec: &S, workload: Workload) -> u64
 where
     W: Object,

@@ -129,7 +129,8 @@ fn a_write_that_is_seen_before_its_invocation_is_found() {
     let mut builder = HistoryBuilder::of(Register);
     builder.perform(2, read(), holds(1));
     builder.perform(1, write(1), WRITTEN);
-    // The read alone is a violation: a write invoked after the response can't explain it.
+    // The counterexample shrinks to just the read: the write was invoked after the read returned, so it can't explain
+    // the value.
     builder.assert_violation(1);
 }
 
@@ -211,7 +212,8 @@ fn a_search_with_many_lost_operations_stops_at_the_budget() {
         let lost = builder.start(1, add(1 << power));
         builder.time_out(lost);
     }
-    // Sixty distinct additions have too many subset sums to try, and none equals this value.
+    // Any subset of the 60 unanswered additions may have taken effect. No subset adds up to this value, and there are
+    // too many subsets to try.
     builder.perform(2, on(CounterAction::Read), CounterAnswer::Sum(u64::MAX));
     let verdict = check(&Counter, &builder.recorder.finish(), Steps(10_000));
     assert!(matches!(&verdict, Verdict::Unknown { steps, .. } if steps.0 < 20_000), "{verdict}");

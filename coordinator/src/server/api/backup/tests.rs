@@ -12,7 +12,7 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// A short timeout keeps the test fast; the client never reads.
 const STALL: Duration = Duration::from_millis(50);
 
-/// The number of staged copies in the state directory.
+/// The number of temporary copies of the state file in the state directory.
 fn copies(disk: &dyn Disk) -> usize {
     disk.list(store::DIR).unwrap().iter().filter(|entry| entry.name.ends_with(".staged")).count()
 }
@@ -48,9 +48,11 @@ async fn a_stalled_client_is_disconnected_and_leaves_no_copy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_abandoned_copy_is_removed() {
     let it = Installation::start().await;
-    // The copy is almost never ready at once, so this abandons it.
+    // Request a copy of the state and abandon the request. The zero timeout almost always expires before the copy is
+    // ready.
     drop(tokio::time::timeout(Duration::ZERO, it.engine.copy()).await);
-    // Copies are made sequentially: when this one is ready, the previous one has been removed.
+    // The state is copied for one request at a time. So when this second copy is ready, the abandoned copy has been
+    // removed.
     let copy = tokio::time::timeout(DEADLINE, it.engine.copy()).await.expect("in time").unwrap();
     let copy = copy.unwrap_or_else(|answer| panic!("{answer:?}"));
     assert_eq!(copies(it.disk.as_ref()), 1);

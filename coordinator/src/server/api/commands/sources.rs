@@ -49,7 +49,7 @@ fn contract(bytes: &[u8]) -> Result<BackupPolicyDocument, Malformed> {
     BackupPolicyDocument::decode(bytes).map_err(|_| "the backup policy is malformed or too long")
 }
 
-/// The tags in the order of their bits.
+/// The individual `ClassTags` flags, in bit order.
 pub(crate) const TAGS: [ClassTags; 6] = [
     ClassTags::TIER_1,
     ClassTags::TIER_2,

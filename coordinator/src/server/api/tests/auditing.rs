@@ -52,7 +52,8 @@ async fn the_audit_log_records_decision_and_policy_including_denials() {
     it.next(&auditor, put("FR", &["FR"])).await.unwrap_err();
     let remove = || Wire::RemoveJurisdiction(RemoveJurisdiction { name: "IT".to_owned() });
     it.ask(&auditor, None, remove()).await.unwrap_err();
-    // Repeated denials are only counted, and recorded at the end of the hour.
+    // Repeated denied requests do not each get an audit event. They are counted, and the count is recorded at the end
+    // of the hour.
     it.next(&auditor, put("ES", &["ES"])).await.unwrap_err();
     it.ask(&auditor, None, remove()).await.unwrap_err();
     let events = events(&it, &operator, 2).await;

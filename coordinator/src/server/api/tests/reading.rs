@@ -165,7 +165,8 @@ async fn an_event_watch_misses_no_events_from_any_start_position() {
     let from = heard as u64 - 2;
     let again = watch(&it, from).await.next().await.unwrap().unwrap();
     assert_eq!((again.from, again.events.len()), (from, 2));
-    // A watch that starts ahead of this member receives no events until the member catches up.
+    // A watch that starts beyond the end of this member's audit log receives no events until the log reaches that
+    // position.
     let mut ahead = watch(&it, heard as u64 + 1).await;
     assert!(ahead.next().await.unwrap().unwrap().events.is_empty());
     it.done(&operator, put("IT", &["IT"])).await;

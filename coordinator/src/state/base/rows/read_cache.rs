@@ -1,4 +1,4 @@
-//! A bounded cache of recent reads from the base, including misses.
+//! A bounded cache of recent reads from the base (the state's database), including reads that found no row.
 //!
 //! A command reads the same few rows repeatedly (its session, its operator, counters), and checks twice whether a new
 //! row already exists. The base changes only in a flush, which clears the cache. Long rows and rows beyond the limit
@@ -14,14 +14,14 @@ const ROWS_MAX: usize = 8 * 1024;
 /// Maximum size of a cached value.
 const VALUE_BYTES_MAX: usize = 512;
 
-/// Cached rows of the base.
+/// Cached rows of the state's database.
 #[derive(Default)]
 pub(super) struct ReadCache {
     rows: Mutex<HashMap<Vec<u8>, Option<Vec<u8>>>>,
 }
 
 impl ReadCache {
-    /// Passes a row's value to a closure, reading it from the base on a cache miss.
+    /// Passes a row's value to a closure, reading it from the database on a cache miss.
     pub(super) fn with_value<T>(
         &self,
         key: &[u8],
@@ -40,7 +40,7 @@ impl ReadCache {
         Ok(seen)
     }
 
-    /// Clears the cache, because the base has changed.
+    /// Clears the cache, because the database has changed.
     pub(super) fn discard(&mut self) {
         self.rows.get_mut().unwrap_or_else(PoisonError::into_inner).clear();
     }

@@ -17,7 +17,7 @@ pub struct ReceiptSigner<'a> {
     pub depot: DepotId,
     /// The cipher suite of its key.
     pub profile: CipherSuite,
-    /// Its key.
+    /// The depot's registered public key.
     pub key: &'a VerifyingKey,
 }
 

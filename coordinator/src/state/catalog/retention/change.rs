@@ -1,7 +1,8 @@
 //! The commands that forget snapshots, restore them from the trash, hold them, and order the deletion of packs.
 //!
-//! The proposer applies the retention rules. The invariants that no proposer may break are checked here: holds, the
-//! newest snapshots, the guard, and the trash period.
+//! The proposer applies the retention rules. The invariants that no proposer may break are checked here: held snapshots
+//! and the newest snapshots are kept, a pause of deletions by the retention guard is respected, and so is the trash
+//! period.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::features::FeatureLevel;
@@ -38,14 +39,14 @@ pub struct ChangeRetention {
     pub source: SourceId,
     /// The change.
     pub change: Change,
-    /// Whether the coordinator belongs to a room that is not `up`.
+    /// Whether the command comes from a stopped room.
     pub is_stopped_room: bool,
 }
 
 /// Sets how long forgotten snapshots stay in the trash. It also applies to those already there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetTrashPeriod {
-    /// The period.
+    /// How long a forgotten snapshot stays in the trash, in milliseconds.
     pub trash_ms: u64,
 }
 
@@ -128,8 +129,9 @@ impl Effect for ChangeRetention {
         let has_pruned = self.change == Change::Collect
             && changing.tracking.guard.pause(now).is_none()
             && pruning::prune(cx, source, &changing.deletions.tombstones())?;
-        // Pruning also increments the version, so that depots delete the manifests of snapshots that were collected
-        // earlier. An erased source is exempt: a new version would invalidate the depots' confirmations of the erasure.
+        // Pruning the catalog also increments the version of the source's deletion order, so that depots delete the
+        // manifests of snapshots that were collected earlier. An erased source is exempt: a new version would
+        // invalidate the depots' confirmations of the erasure.
         if changing.deletions != before || (has_pruned && before.erased.is_none()) {
             cx.put::<Forgotten>(
                 &source,
@@ -204,8 +206,10 @@ impl RetentionUpdate {
         Ok(self.needed_by_journal(cx, holds)?.within(sequences).union(&covered.into_iter().collect()))
     }
 
-    /// The snapshots that are needed to replay the journal of each period under a hold. Members of an older release
-    /// lack this rule, but can't diverge: no source has a journal while such a member is in the cluster.
+    /// The snapshots that are needed to replay the journal for each time period that a hold covers.
+    ///
+    /// Members of an older release don't keep these snapshots. Their state still can't diverge, because no source has a
+    /// journal while such a member is in the cluster.
     fn needed_by_journal(&self, cx: &Context<'_>, holds: &[Hold]) -> Result<Sequences, Fault> {
         let has_period = holds.iter().any(|hold| matches!(hold.scope, Scope::Period { .. }));
         if !has_period || cx.change.get::<Journals>(&self.source)?.is_none() {
@@ -259,12 +263,14 @@ impl RetentionUpdate {
 
     fn collect(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
         tracking::index(cx, self.source, &mut self.tracking, BATCH_MAX)?;
-        // Succeed even if deletions are paused, because a rejection would discard the guard's updated state.
+        // If the retention guard has paused deletions, succeed without deleting anything. Rejecting the command would
+        // discard the guard's updated state.
         if self.tracking.guard.pause(self.expiry.now).is_some() {
             return Ok(());
         }
         self.deletions.expire(self.expiry);
-        // Collect the newest snapshots first, so that the remainder of a chain is always a prefix.
+        // Collect the newest snapshots first. If the batch ends within a chain, the remaining increments then still
+        // have the earlier snapshots that they depend on.
         let collectable = self.deletions.collectable(&self.tracking.chains, self.expiry);
         self.mark_collected(cx, &collectable.numbers().rev().take(BATCH_MAX).collect())
     }
@@ -300,7 +306,8 @@ impl RetentionUpdate {
         Ok(())
     }
 
-    /// Snapshots that were forgotten but not collected start a new trash period, because the original times are lost.
+    /// Imports tombstones into a recovered catalog. Snapshots that were forgotten but not yet collected start a new
+    /// trash period, because tombstones don't record when a snapshot was forgotten.
     fn import(&mut self, cx: &mut Context<'_>, tombstones: &Tombstones) -> Result<(), Fault> {
         let Expiry { now, newest, .. } = self.expiry;
         let committed = Sequences::range(1, newest);

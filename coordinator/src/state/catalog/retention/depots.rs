@@ -19,10 +19,10 @@ use crate::state::registry::depots::Depots;
 use crate::state::registry::residency;
 use crate::state::registry::sources::Sources;
 
-/// Maximum number of snapshots whose copies one command releases.
+/// The maximum number of snapshots in one `ReleaseCopies` command.
 pub const RELEASED_MAX: u64 = 16;
 
-/// Records a depot's progress on its collection order for a source.
+/// Records a depot's progress on the order to delete a source's collected snapshots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportCollection {
     /// The depot.
@@ -64,7 +64,7 @@ pub struct ReleaseCopies {
     pub depot: DepotId,
     /// The source.
     pub source: SourceId,
-    /// The sequence number of the first snapshot. The range that starts at 1 is a depot's final release.
+    /// The sequence number of the first snapshot to release. A depot releases the range that starts at 1 last.
     pub first: u64,
     /// The sequence number of the last snapshot.
     pub last: u64,
@@ -88,10 +88,11 @@ impl Effect for ReleaseCopies {
         require(self.last.saturating_sub(self.first) < RELEASED_MAX, Refusal::TooMany(ResourceKind::Snapshot))?;
         let mut check =
             CopyCheck::new(cx, self.source, &cx.need::<Sources>(&self.source, ResourceKind::Source)?.terms)?;
-        // A hold preserves snapshots, but not their copies in a forbidden location.
+        // A hold normally prevents the release, but not if the residency rules forbid this depot's location.
         let is_forbidden = residency::is_active(&cx.change)? && !check.allows(cx, self.depot)?;
         require(is_forbidden || holds(&cx.change, self.source)?.is_empty(), Refusal::Held)?;
-        // Request a new inventory, unless the copy is forbidden: the depot sends one anyway after removing such a copy.
+        // Request a new inventory from the depot. That is unnecessary if the residency rules forbid this copy, because
+        // the depot sends an inventory anyway after removing a forbidden copy.
         if !is_forbidden {
             holdings::reduced(cx, self.source, self.depot)?;
         }
@@ -101,7 +102,8 @@ impl Effect for ReleaseCopies {
                 require(collected.contains(sequence), Refusal::Missing(ResourceKind::Snapshot))?;
                 continue;
             };
-            // A depot confirms a manifest only when it has all packs that the snapshot needs.
+            // Counting the other copies of the manifest is enough, because a depot confirms a manifest only when it has
+            // all packs that the snapshot needs.
             let manifest = manifest_entry(self.source, sequence).0;
             require(
                 collected.contains(sequence) || self.others_suffice(cx, &mut check, sequence)?,

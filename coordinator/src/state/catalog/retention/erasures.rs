@@ -1,4 +1,5 @@
-//! Stores each source's list of erased records. The entries are encrypted, and readers apply them.
+//! Stores each source's list of erased records. The entries are encrypted, and whoever reads a snapshot must leave out
+//! the listed records.
 
 use serde::{Deserialize, Serialize};
 use strongroom_access::approval::Confidential;
@@ -19,20 +20,21 @@ tables! {
     Erasures = ERASURES: SourceId => Vec<ErasureEntry>;
 }
 
-/// Adds an erasure, or withdraws one.
+/// Adds an entry to a source's list of erased records, or withdraws an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeErasure {
     /// The source, registered or removed.
     pub source: SourceId,
     /// The erasure's id.
     pub id: u64,
-    /// Its encrypted content; `None` to withdraw it.
+    /// The encrypted content of the erasure entry; `None` to withdraw the erasure.
     pub encrypted: Option<String>,
-    /// The records and the reason, for an approver.
+    /// The records to erase and the reason, shown to the operator who approves the request.
     pub details: Option<Confidential>,
 }
 
-/// Restores an entry from a depot to a recovered coordinator, unless the coordinator has a newer entry.
+/// Copies an entry of a source's erasure list from a depot to a recovered coordinator, unless the coordinator has a
+/// newer version of that entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportErasure {
     /// The source.
@@ -52,7 +54,8 @@ impl Effect for ChangeErasure {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        // Replicas of the list keep the newer entry, so the time must increase even if the clock went back.
+        // When replicas of the erasure list are merged, the entry with the later `changed` time wins. So that time must
+        // increase even if the clock went back.
         let earlier = read(&cx.change, self.source)?.entries.into_iter().find(|it| it.id == self.id);
         let changed = earlier.map_or(cx.wall, |it| cx.wall.max(strongroom_retention::later(it.changed, 1)));
         store(cx, self.source, ErasureEntry { id: self.id, changed, encrypted: self.encrypted.clone() })
@@ -85,15 +88,15 @@ fn store(cx: &mut Context<'_>, source: SourceId, entry: ErasureEntry) -> ApplyRe
     list.put(entry);
     require(list.bytes() <= LIST_BYTES_MAX, Refusal::TooLong)?;
     cx.put::<Erasures>(&source, &list.entries)?;
-    // Depots get orders only for tracked sources.
+    // Make sure that the source has a `Tracked` row, because depots get deletion orders only for such sources.
     let now = tracking::now(cx, false)?;
     let tracked = tracking::load(cx, source, now)?;
     cx.put::<Tracked>(&source, &tracked)?;
     publish(cx, source).map(|()| Answer::Applied)
 }
 
-/// Increments the version of a source's order, so that depots store its erasure list again and confirm it. The list of
-/// an erased source is removed instead.
+/// Increments the version of a source's deletion order, so that depots store the source's erasure list again and
+/// confirm it. If the whole source is erased, removes the erasure list instead.
 pub(super) fn publish(cx: &mut Context<'_>, source: SourceId) -> Result<(), Fault> {
     let mut deletions = cx.change.get::<Forgotten>(&source)?.unwrap_or_default();
     if cx.change.get::<Erasures>(&source)?.is_none() {

@@ -1,4 +1,5 @@
-//! Records each snapshot's report on the journal that precedes it, and decides which segments depots may delete.
+//! Records what the agent reports, with each snapshot, about the journal since the previous snapshot. Also decides
+//! which journal segments depots may delete.
 
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
@@ -15,7 +16,8 @@ use crate::state::catalog::damage::DamagedCopies;
 use crate::state::catalog::pending::{PENDING_MAX, PendingSnapshots};
 use crate::state::registry::contracts::{Contracts, Journals};
 
-/// How far a snapshot's reported time may be outside its run, by the leader's clock.
+/// How far the snapshot time that an agent reports may lie before the start of the backup, or after the leader's
+/// current time.
 const CLOCK_TOLERANCE_MS: u64 = 60_000;
 
 /// The history of a source's journal.
@@ -28,7 +30,8 @@ fn taken(rows: &impl Lookup, source: SourceId, sequence: u64) -> Result<Option<W
     Ok(rows.row::<SnapshotTimes>(&(source, sequence))?.or(in_row))
 }
 
-/// Applies the first report on a committed snapshot.
+/// Updates the journal's history from an agent's report on a committed snapshot. Called only for the first report on
+/// each snapshot.
 pub(super) fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> Result<(), Fault> {
     let Some(mut history) = cx.change.get::<Journals>(&source)? else { return Ok(()) };
     let Some(policy) = cx.change.get::<Contracts>(&source)?.filter(|it| it.contract().is_continuous()) else {
@@ -59,18 +62,18 @@ pub(super) fn record(cx: &mut Context<'_>, source: SourceId, report: &Comparison
     cx.put::<Journals>(&source, &history)
 }
 
-/// The start of the recovery window: the time of the oldest snapshot from which the journal continues, and that is
-/// newer than every forgotten snapshot.
+/// The earliest time to which the journal can restore the source. This is the time of the oldest snapshot that meets
+/// two conditions: the journal continues from it, and it is newer than every forgotten snapshot.
 pub fn window_start(rows: &Rows, source: SourceId, history: &History) -> Result<Option<WallTime>, Unreadable> {
     let Some((first, _)) = history.started.and(history.followed) else { return Ok(None) };
     let forgotten = rows.get::<Forgotten>(&source)?.unwrap_or_default().tombstones().forgotten;
     taken(rows, source, first.max(forgotten.last().unwrap_or(0).saturating_add(1)))
 }
 
-/// The base snapshots whose journal segments are to be deleted.
+/// The snapshots whose following journal segments are to be deleted.
 ///
-/// These are the collected snapshots, and those whose successor has absorbed their segments and is protected, intact
-/// and older than the trash period. Any hold preserves the second kind.
+/// Every collected snapshot qualifies. A snapshot also qualifies once the next snapshot has absorbed the segments and
+/// is protected, intact and older than the trash period. This second rule does not apply while the source has any hold.
 pub fn obsolete_bases(rows: &Rows, state: &SourceState) -> Result<Sequences, Unreadable> {
     let (source, collected) = (state.source, &state.deletions.collected);
     let mut absorbed = history(rows, source)?.absorbed;

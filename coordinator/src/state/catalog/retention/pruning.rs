@@ -1,5 +1,5 @@
-//! Removes the rows of collected snapshots, and lets a recovered catalog continue after snapshots that left no
-//! manifest.
+//! Removes collected snapshots from the catalog. Also lets a catalog that is being recovered from depots skip the
+//! snapshots whose manifests were deleted.
 //!
 //! The catalog keeps exactly the snapshots whose manifests the depots keep, so it can confirm every replicated
 //! manifest.
@@ -40,32 +40,33 @@ const BATCH_ROWS: usize = 8 * BATCH_MAX;
 pub(super) const ROWS_PRUNED_MAX: usize = BATCH_ROWS + (PACKS_PER_COMMIT_MAX + 2) * (1 + 2 * PACK_COPIES_MAX);
 
 tables! {
-    /// The gaps in each source's history.
+    /// For each source, the deleted snapshots that are missing from the catalog.
     Pruned = PRUNED_HISTORY: SourceId => Gaps;
 }
 
-/// The gaps in a source's history.
+/// The gaps that deleted snapshots have left in a source's catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gaps {
-    /// The snapshots that have no rows.
+    /// The deleted snapshots whose entries were removed from the coordinator's catalog.
     pub removed: Sequences,
-    /// The snapshots that count as collected only because a depot reported that after a recovery.
+    /// The snapshots that a depot reported as collected after the coordinator was recovered. The coordinator has no
+    /// other evidence that their deletion was ordered.
     pub unproven: Sequences,
 }
 
-/// Whether the cluster prunes the history of its sources.
+/// Whether the cluster's feature level allows collected snapshots to be removed from the catalog.
 pub(crate) fn is_enabled(rows: &impl Lookup) -> Result<bool, Unreadable> {
     Ok(rows.row::<Features>(&())?.unwrap_or_default() >= FeatureLevel::COMPACT_HISTORY)
 }
 
-/// The snapshots whose rows are still to be removed.
+/// The collected snapshots that are still to be removed from the catalog.
 pub(crate) fn due(rows: &impl Lookup, source: SourceId, tombstones: &Tombstones) -> Result<Sequences, Unreadable> {
     let last = if is_enabled(rows)? { newest(rows, source)?.saturating_sub(1) } else { 0 };
     let removed = rows.row::<Pruned>(&source)?.unwrap_or_default().removed;
     Ok(tombstones.prunable().within(&Sequences::range(1, last)).without(&removed))
 }
 
-/// Removes the rows of one batch of the snapshots from [`due`]. Returns whether it removed any.
+/// Removes one batch of the snapshots that [`due`] returns from the catalog. Returns whether any snapshot was removed.
 pub(super) fn prune(cx: &mut Context<'_>, source: SourceId, tombstones: &Tombstones) -> Result<bool, Fault> {
     let mut removed = Vec::new();
     for sequence in due(&cx.change, source, tombstones)?.numbers().take(BATCH_MAX) {
@@ -86,7 +87,8 @@ pub(super) fn prune(cx: &mut Context<'_>, source: SourceId, tombstones: &Tombsto
 fn remove_snapshot(cx: &mut Context<'_>, source: SourceId, sequence: u64) -> Result<(), Fault> {
     let Some((snapshot, _)) = snapshot_at(&cx.change, source, sequence)? else { return Ok(()) };
     for added in cx.change.get::<SnapshotPacks>(&snapshot)?.unwrap_or_default().added {
-        // The head of a removed source still lists the packs of its last chain.
+        // Keep a pack that the newest manifest head still lists. This happens for a removed source, whose last chain
+        // can be collected too.
         if cx.change.get::<Packs>(&added.pack)?.is_some_and(|it| it.first == sequence && it.dropped.is_some()) {
             cx.change.remove::<Packs>(&added.pack);
             remove_copies(cx, added.pack)?;
@@ -106,16 +108,17 @@ fn remove_copies(cx: &mut Context<'_>, pack: PackId) -> Result<(), Fault> {
     copies.into_iter().try_for_each(|((pack, depot), _)| remove_copy(cx, pack, depot))
 }
 
-/// Advances the head of a recovered source over collected snapshots whose manifests are deleted.
+/// Advances a source's newest manifest head past collected snapshots, while the catalog is recovered from depots. Those
+/// snapshots can't be recovered, because their manifests are deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SkipCollected {
     /// The source.
     pub source: SourceId,
     /// The sequence number of the last skipped snapshot.
     pub last: u64,
-    /// The hash of that snapshot's head, according to the signed manifest that follows it.
+    /// The hash of the last skipped snapshot's manifest head, as recorded in the next snapshot's signed manifest.
     pub head: HeadHash,
-    /// Whether the coordinator belongs to a room that is not `up`. Such a room trusts its own depot's tombstones.
+    /// Whether the command comes from a stopped room, which trusts its own depot's tombstones.
     pub is_stopped_room: bool,
 }
 
@@ -152,8 +155,8 @@ impl SkipCollected {
         }
     }
 
-    /// Marks the snapshot before the gap as collected too, if it was recovered from a depot: it starts the collected
-    /// range.
+    /// Marks the snapshot just before the skipped snapshots as collected too, if that snapshot was recovered from a
+    /// depot. It is the first snapshot of the collected range, although its manifest still exists.
     fn collect_predecessor(&self, cx: &mut Context<'_>, sequence: u64) -> Result<(), Fault> {
         let (source, collected) = (self.source, Sequences::range(sequence, sequence));
         if snapshot_at(&cx.change, source, sequence)?.is_none_or(|(_, row)| row.epoch > 0) {
@@ -206,7 +209,7 @@ impl Effect for SkipCollected {
         let source = cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         let known = newest(&cx.change, self.source)?;
         if self.last <= known {
-            // Another depot has already reported this range.
+            // Another depot has already reported this range of collected snapshots.
             return Ok(Answer::Applied);
         }
         require(self.last < u64::MAX, Refusal::ChainBroken)?;

@@ -23,16 +23,17 @@ use crate::state::base::tables::tables;
 const WINDOW_MS: u64 = 2 * DAY_MS;
 
 tables! {
-    /// The latest shortening of each source's retention, until its snapshots are forgotten.
+    /// The latest policy change that shortened each source's retention. The row is kept until the snapshots that the
+    /// change drops are forgotten.
     Shortenings = SHORTENED_RETENTIONS: SourceId => Shortening;
 }
 
 /// A change that shortened a source's retention.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shortening {
-    /// The source's newest snapshot at the change.
+    /// The sequence number of the source's newest snapshot when retention was shortened.
     newest: u64,
-    /// When the rules first forgot a snapshot after the change.
+    /// When the retention rules first forgot a snapshot after retention was shortened.
     first_applied: Option<WallTime>,
 }
 
@@ -52,7 +53,8 @@ pub(in crate::state) fn note(
     Ok(())
 }
 
-/// Moves to the trash, with an extended period, the snapshots in `sequences` that a shorter retention has dropped.
+/// Finds the snapshots in `sequences` that are being forgotten because retention was shortened, and moves them to the
+/// trash with an extended trash period.
 pub(super) fn forget_dropped(
     cx: &mut Context<'_>,
     source: SourceId,
@@ -62,7 +64,8 @@ pub(super) fn forget_dropped(
 ) -> Result<(), Fault> {
     let Some(shortening) = cx.change.get::<Shortenings>(&source)? else { return Ok(()) };
     let first_applied = shortening.first_applied.unwrap_or(now.wall);
-    // An operator who has lowered the trash period wants the space back soon.
+    // Don't extend the trash period once `WINDOW_MS` has passed, or if the period is below the default: an operator who
+    // has lowered it wants the space back soon.
     if elapsed_ms(first_applied, now.wall) > WINDOW_MS || trash_ms < TRASH_MS_DEFAULT {
         cx.change.remove::<Shortenings>(&source);
         return Ok(());

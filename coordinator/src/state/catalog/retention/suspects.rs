@@ -21,7 +21,7 @@ use crate::state::base::rows::{Lookup, Rows, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::registry::sources::Sources;
 
-/// Maximum number of restores per source that backups check.
+/// Maximum number of recent restores into a source whose results later backups check.
 const RESTORES_MAX: usize = 8;
 /// The size limit for the marks of one restore: the keyed digests of the restored data.
 const MARKS_BYTES_MAX: usize = 64 << 10;
@@ -29,7 +29,7 @@ const MARKS_BYTES_MAX: usize = 64 << 10;
 const TAGS_BYTES_MAX: usize = 4 << 10;
 
 tables! {
-    /// The report on the snapshot that each source is about to commit.
+    /// The agent's comparison report on the snapshot that each source is about to commit.
     PendingComparisons = PENDING_COMPARISONS: SourceId => ComparisonReport;
     /// Each source's recent restores, the oldest first.
     WatchedRestores = WATCHED_RESTORES: SourceId => Vec<WatchedRestore>;
@@ -37,8 +37,8 @@ tables! {
     Unconfirmed = UNCONFIRMED_SNAPSHOTS: SourceId => Sequences;
     /// The expiry time of the credentials that each source's newest backup used.
     LoginExpiries = LOGIN_EXPIRIES: SourceId => WallTime;
-    /// Whether an incident from a source audit is open, and the snapshots that may lack changes according to such
-    /// audits.
+    /// For each source: whether an audit of the source has found changes that backups missed and that incident is still
+    /// open, and which snapshots may lack such changes.
     MissedChanges = MISSED_CHANGES: SourceId => (bool, Sequences);
 }
 
@@ -47,7 +47,7 @@ tables! {
 pub struct ReportComparison {
     /// The source.
     pub source: SourceId,
-    /// Its agent's report.
+    /// The comparison report from the source's agent.
     pub report: ComparisonReport,
 }
 
@@ -69,12 +69,13 @@ pub struct WatchRestore {
     pub restore: RestoreId,
     /// Keyed digests of what was restored; `None` after an undo.
     pub marks: Option<Vec<u8>>,
-    /// A keyed digest of the target's address, if only the agent can tell whether the target is the source.
+    /// A keyed digest of the restore target's address. Set if only the source's agent can tell whether the target is
+    /// the same database as the source.
     pub target: Option<[u8; 32]>,
 }
 
-/// Imports a room's own copy of a source's findings into its rebuilt coordinator, unless the coordinator has newer
-/// ones.
+/// Imports a source's findings about suspect snapshots into a room's rebuilt coordinator, from the copy that the room
+/// keeps. The coordinator keeps its own findings if they are newer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportFindings {
     /// The source.
@@ -84,7 +85,7 @@ pub struct ImportFindings {
     /// The source's snapshots that may be out of date.
     #[serde(default, deserialize_with = "strongroom_retention::suspects::appended")]
     pub stale: StaleMarks,
-    /// Replaces the source's guard, including any pause of its deletions.
+    /// Replaces the state of the source's retention guard, including any pause of deletions that the guard has imposed.
     #[serde(default, deserialize_with = "strongroom_retention::suspects::appended")]
     pub guard: Option<Guard>,
 }
@@ -199,8 +200,8 @@ impl Effect for WatchRestore {
     }
 }
 
-/// Applies the report on a snapshot that was just committed. Returns whether the snapshot closes a finding without
-/// being suspect itself.
+/// Applies the pending comparison report on a snapshot that was just committed. Returns whether the snapshot closes a
+/// finding without being suspect itself.
 pub(super) fn committed(cx: &mut Context<'_>, source: SourceId) -> Result<bool, Fault> {
     let Some(report) = cx.change.get::<PendingComparisons>(&source)? else { return Ok(false) };
     let Some((snapshot, _)) = snapshot_at(&cx.change, source, report.sequence)? else { return Ok(false) };
@@ -208,17 +209,19 @@ pub(super) fn committed(cx: &mut Context<'_>, source: SourceId) -> Result<bool, 
     Ok(snapshot == report.snapshot && record(cx, source, &report)? && report.anomalies.is_none())
 }
 
-/// Opens and closes the findings of a report. Returns whether it closed any.
+/// Opens and closes findings about suspect snapshots according to an agent's comparison report. Returns whether any
+/// finding was closed.
 fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> Result<bool, Fault> {
     let mut findings = cx.change.get::<Findings>(&source)?.unwrap_or_default();
     let tombstones = cx.change.get::<Forgotten>(&source)?.unwrap_or_default().tombstones();
-    // This also runs for a repeated report, because the findings that a rebuilt coordinator imports do not record which
-    // snapshots are unconfirmed.
+    // Record this flag even if the snapshot was reported before. A rebuilt coordinator needs the repeated report,
+    // because its imported findings don't say which snapshots are unconfirmed.
     if report.is_unconfirmed {
         let known = cx.change.get::<Unconfirmed>(&source)?.unwrap_or_default().without(&tombstones.collected);
         cx.put::<Unconfirmed>(&source, &known.union(&Sequences::range(report.sequence, report.sequence)))?;
     }
-    // Store only the first report's tags, so that an agent can't end a snapshot's retention by changing them.
+    // Store the tags only from the first report on a snapshot. Retention can depend on tags, so an agent could
+    // otherwise get a snapshot deleted by changing its tags.
     if let Some(tags) = &report.tags
         && report.sequence > findings.reported()
         && report.sequence == newest(&cx.change, source)?
@@ -259,7 +262,7 @@ fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> 
     Ok(!repaired.is_empty())
 }
 
-/// Ends the pause of a source's deletions, if one of these snapshots caused it.
+/// Resumes a source's deletions, if the retention guard paused them because of a snapshot in `closed`.
 fn end_pause(cx: &mut Context<'_>, source: SourceId, closed: &Sequences) -> Result<(), Fault> {
     let Some(mut tracking) = cx.change.get::<Tracked>(&source)? else { return Ok(()) };
     tracking.guard.end_pause_of(closed);
@@ -278,13 +281,13 @@ fn baseline(rows: &impl Lookup, source: SourceId, sequence: u64) -> Result<Optio
     Ok(None)
 }
 
-/// A source's findings.
+/// A source's findings about suspect snapshots.
 pub fn state(rows: &Rows, source: SourceId) -> Result<Suspects, Unreadable> {
     Ok(rows.get::<Findings>(&source)?.unwrap_or_default())
 }
 
-/// A source's findings, with the snapshot ids that messages need. The cause of a pause is reported only if `now` is
-/// given.
+/// A source's findings about suspect snapshots, with the snapshot ids that user messages show. The snapshot that caused
+/// a pause of deletions is included only if `now` is given.
 pub fn summary(rows: &Rows, source: SourceId, now: Option<Now>) -> Result<SuspectSummary, Unreadable> {
     let state = state(rows, source)?;
     let guard = rows.get::<Tracked>(&source)?.map(|it| it.guard);
@@ -300,7 +303,8 @@ pub fn summary(rows: &Rows, source: SourceId, now: Option<Now>) -> Result<Suspec
     let selecting = |sequence: Option<u64>| -> Result<LastGood, Unreadable> {
         Ok(sequence.map(id).transpose()?.flatten().map_or(LastGood::Missing, LastGood::Snapshot))
     };
-    // A snapshot with a mass change that only the guard detected does not count as good either.
+    // A snapshot whose mass change made the retention guard pause deletions is not "last good", even if the agent did
+    // not report it as suspect.
     let last_good = match guard.and_then(|it| it.paused_by()).filter(|it| state.open().floor(*it).is_none()) {
         Some(sequence) => selecting(baseline(rows, source, sequence)?)?,
         None if listed.is_empty() => LastGood::Newest,
@@ -319,7 +323,7 @@ pub fn summary(rows: &Rows, source: SourceId, now: Option<Now>) -> Result<Suspec
     })
 }
 
-/// The data that a source's agent needs for its next comparison.
+/// The data that a source's agent needs to compare its next snapshot with the previous snapshot.
 pub fn context(rows: &Rows, source: SourceId, now: WallTime) -> Result<ComparisonContext, Unreadable> {
     let (mut restores, newest) = (rows.get::<WatchedRestores>(&source)?.unwrap_or_default(), newest(rows, source)?);
     restores.retain(|it| it.is_current(newest, now));

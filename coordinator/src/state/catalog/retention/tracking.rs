@@ -17,9 +17,10 @@ use crate::state::cluster::features::Features;
 use crate::state::cluster::forced_bootstrap::Refoundings;
 use crate::state::registry::contracts::{Contracts, is_imported};
 
-/// Maximum number of cluster recoveries that are counted.
+/// The row limit when the cluster's forced bootstraps are listed in order to count them.
 pub(crate) const RECOVERIES_MAX: usize = 1_024;
-/// Number of snapshots that each commit indexes, so that the index catches up with existing history.
+/// Maximum number of snapshots that each snapshot commit adds to the index of chain starts. It is more than one, so
+/// that the index catches up with older snapshots.
 const INDEXED_PER_COMMIT: usize = 64;
 
 pub(crate) fn now(cx: &Context<'_>, is_stopped_room: bool) -> Result<Now, Unreadable> {
@@ -52,7 +53,7 @@ pub(super) fn load(cx: &Context<'_>, source: SourceId, now: Now) -> Result<Track
     })
 }
 
-/// Finds the starts of chains among the next snapshots that are not indexed yet.
+/// Scans up to `most` snapshots that `tracking.chains` does not cover yet, and records which of them start a chain.
 pub(super) fn index(
     cx: &Context<'_>,
     source: SourceId,
@@ -78,7 +79,7 @@ pub(crate) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms: u64) -> 
     let found =
         snapshot_at(&cx.change, source, sequence)?.zip(entry(&cx.change, source, sequence, &tracking.unordered)?);
     let Some(((_, row), entry)) = found else { return Ok(()) };
-    // Epoch 0 marks a snapshot that was recovered from a depot, whose row already has the correct time.
+    // Upload epoch 0 marks a snapshot that was recovered from a depot, whose row already has the correct time.
     if age_ms > cx.now_ms && row.epoch > 0 {
         let taken = WallTime(cx.wall.0.saturating_sub_unsigned(age_ms.saturating_mul(1_000)));
         cx.put::<SnapshotTimes>(&(source, sequence), &taken)?;
@@ -94,7 +95,8 @@ pub(crate) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms: u64) -> 
     let findings = cx.change.get::<Findings>(&source)?.unwrap_or_default();
     tracking.guard.observe_reported(size, findings.is_compared(sequence), findings.open());
     if is_repair || is_imported(cx, source)? {
-        // Reverting a mass insertion is not data loss, and neither is the difference between two imported dumps.
+        // Don't pause deletions because of this snapshot's size. Reverting a mass insertion is not data loss, and
+        // neither is the difference between two imported dumps.
         tracking.guard.end_pause_of(&Sequences::range(sequence, sequence));
     }
     tracking.unordered = tracking.unordered.union(&Sequences::range(sequence, sequence));
@@ -102,8 +104,8 @@ pub(crate) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms: u64) -> 
     cx.put::<Tracked>(&source, &tracking)
 }
 
-/// Marks the snapshot that a run reports as the result of that run. A failed run reports none, so the source's newest
-/// snapshot is marked instead, provided that it is incomplete.
+/// Records that `snapshot` came from a run that the coordinator started, by removing it from `Tracking::unordered`. A
+/// failed run reports no snapshot. The source's newest snapshot is then used instead, provided that it is incomplete.
 pub(crate) fn run_ended(
     cx: &mut Context<'_>,
     source: SourceId,

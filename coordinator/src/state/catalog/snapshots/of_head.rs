@@ -1,6 +1,6 @@
 //! Builds the command that commits a snapshot from its manifest head.
 //!
-//! Both proposers use it: a member that serves an agent, and a room that runs agent and member in one process. The head
+//! Two callers use it: a member that serves an agent, and a room that runs agent and member in one process. The head
 //! supplies the metadata, the packs and the sequence number. The caller must verify the source's signature; the state
 //! machine checks that the head continues the chain.
 
@@ -17,7 +17,7 @@ pub struct CommittingUpload {
     pub source: SourceId,
     /// The upload.
     pub upload: UploadId,
-    /// Its epoch.
+    /// The upload epoch: the fencing number that the upload session got when it was opened.
     pub epoch: u64,
 }
 

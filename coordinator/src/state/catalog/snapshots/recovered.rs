@@ -7,9 +7,9 @@
 //! ```
 //!
 //! After a forced bootstrap, the cluster lacks whatever was committed after its state was saved. Depots accept a
-//! manifest only after the cluster has committed it, so any that they hold after the newest known head were committed
-//! once. Depots are trusted for this only until an upload commits to the source; from then on only its agent can extend
-//! the chain.
+//! manifest only after the cluster has committed it, so a manifest on a depot that is newer than the catalog's newest
+//! head must have been committed before the state was lost. Depots are trusted for this only until an upload commits to
+//! the source; from then on only its agent can extend the chain.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{SnapshotId, SourceId};
@@ -26,9 +26,9 @@ use crate::state::cluster::forced_bootstrap::{ForcedBootstrapRow, Refoundings};
 use crate::state::registry::sources::Sources;
 use crate::state::{Rows, Unreadable};
 
-/// The epoch of a snapshot that was recovered from a depot instead of uploaded.
+/// The upload epoch recorded for a snapshot that was recovered from a depot instead of uploaded.
 const RECOVERED_EPOCH: u64 = 0;
-/// Number of forced bootstraps that are listed to find the latest. No cluster loses its quorum that often.
+/// The row limit when forced bootstraps are listed to find the latest. No cluster loses its quorum this many times.
 const FORCED_BOOTSTRAPS_MAX: usize = 4_096;
 
 /// Recovers a snapshot that a depot holds into its source's chain.
@@ -40,7 +40,7 @@ pub struct RegainSnapshot {
     pub snapshot: SnapshotId,
     /// The metadata from its manifest head.
     pub facts: SnapshotFacts,
-    /// The difference between its pack list and that of the previous head.
+    /// The difference between the snapshot's pack list and that of the previous snapshot.
     pub packs: PackDifference,
     /// The snapshot's age in milliseconds, estimated from the clocks of its host and of the leader.
     pub cut_age_ms: u64,
@@ -83,7 +83,8 @@ impl Effect for RegainSnapshot {
     }
 }
 
-/// Refuses if an upload has committed to the source since the cluster was last bootstrapped.
+/// Refuses to recover snapshots from depots if an agent's upload has committed a snapshot of the source since the
+/// cluster was last bootstrapped.
 pub(in crate::state) fn require_recoverable(cx: &Context<'_>, newest: Option<&HeadRow>) -> Result<(), Fault> {
     let Some(newest) = newest else { return Ok(()) };
     let newest = cx.need::<Snapshots>(&newest.snapshot, ResourceKind::Snapshot)?;
@@ -91,14 +92,16 @@ pub(in crate::state) fn require_recoverable(cx: &Context<'_>, newest: Option<&He
     Ok(require(is_recoverable(&newest, &bootstraps), Refusal::Fenced(newest.epoch))?)
 }
 
-/// Whether depots may hold snapshots of a source that the cluster lacks, and are allowed to recover them.
+/// Whether a source's snapshots can still be recovered into the catalog from depots, which may hold snapshots that the
+/// catalog lacks.
 pub fn may_be_regained(rows: &Rows, source: SourceId) -> Result<bool, Unreadable> {
     let Some(head) = rows.get::<Heads>(&source)? else { return Ok(true) };
     let Some(newest) = rows.get::<Snapshots>(&head.snapshot)? else { return Ok(false) };
     Ok(is_recoverable(&newest, &rows.list::<Refoundings>(&[], None, FORCED_BOOTSTRAPS_MAX)?))
 }
 
-/// Whether the cluster may lack changes to a source: it was recovered, or has not seen the upload of the first snapshot.
+/// Whether the cluster's state may lack earlier changes to a source. That is so if the cluster has had a forced
+/// bootstrap, or has no record of the upload of the source's first snapshot.
 pub(crate) fn was_recovered(rows: &Rows, source: SourceId) -> Result<bool, Unreadable> {
     let first = crate::state::catalog::retention::snapshot_at(rows, source, 1)?;
     Ok(first.is_none_or(|(_, row)| row.epoch == RECOVERED_EPOCH) || !rows.list::<Refoundings>(&[], None, 1)?.is_empty())

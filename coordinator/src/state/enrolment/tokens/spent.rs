@@ -23,11 +23,11 @@ use crate::state::base::text::Subject;
 use crate::state::identity::holders::{CERTIFICATES_PER_DAY_MAX, all_revoked_at};
 use crate::state::identity::subject as spiffe;
 
-/// Maximum number of times that the same bearer may spend a token. A member that knows the token is spent does not
-/// propose that again, so only lagging members use up this limit.
+/// Maximum number of `SpendToken` commands accepted for one token, including retries by the same party. A member that
+/// already knows the token is spent does not propose the command again, so only lagging members use up this limit.
 pub const SPENT_TIMES_MAX: u8 = 16;
-/// Maximum number of certificates issued for one token, since each may be lost in transit. It is half of an identity's
-/// daily limit, which leaves room for regular renewals.
+/// Maximum number of certificates issued for one join token. More than one is allowed, because a certificate may be
+/// lost in transit. This is half of an identity's daily certificate limit, which leaves room for regular renewals.
 pub const CERTIFICATES_OF_A_TOKEN_MAX: u8 = 4;
 
 const _: () = assert!(CERTIFICATES_OF_A_TOKEN_MAX as usize * 2 <= CERTIFICATES_PER_DAY_MAX);
@@ -45,11 +45,11 @@ pub struct BearerDigest([u8; 32]);
 /// How a token was spent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spent {
-    /// The log index of the entry that admitted the bearer.
+    /// The index of the Raft log entry that first spent the token.
     pub log_index: u64,
-    /// Cluster time of that entry.
+    /// The cluster time at which the token was first spent.
     pub at_ms: u64,
-    /// The digest of the bearer's key and identity.
+    /// The digest of the key and identity of the party that spent the token.
     pub by: BearerDigest,
     /// Number of times that the token was spent, including retries.
     pub times: u8,
@@ -87,7 +87,7 @@ impl Spent {
         if now_ms.saturating_sub(self.at_ms) >= ANSWERED_MS { Some(Refusal::TokenExpired) } else { None }
     }
 
-    /// Checks a retry by the same bearer, and returns the updated record.
+    /// Checks that another use of a spent token is a permitted retry by the same party, and returns the updated record.
     pub(super) fn retried(self, cx: &Context<'_>, by: BearerDigest, subject: Option<&Subject>) -> Result<Self, Fault> {
         require(self.by == by && self.times < SPENT_TIMES_MAX, Refusal::TokenClosed)?;
         self.retry_refusal(cx.now_ms).map_or(Ok(()), Err)?;
@@ -115,9 +115,10 @@ pub(crate) fn count_token_certificate(
     cx.put::<Tokens>(&token, &TokenRow { state, ..row })
 }
 
-/// The reason why a token is unusable at cluster time `now_ms`, if any. Callers check this before they propose.
+/// The reason why a token is unusable at cluster time `now_ms`, if any. Callers check this before they propose
+/// `SpendToken`.
 ///
-/// A token never becomes usable again, so stale rows may miss a refusal but never report a false one.
+/// A token never becomes usable again, so a lagging member may miss a refusal but never refuses wrongly.
 pub fn worthless(rows: &Rows, row: &TokenRow, now_ms: u64) -> Result<Option<Refusal>, Unreadable> {
     Ok(match &row.state {
         TokenState::Revoked => Some(Refusal::TokenClosed),
@@ -128,7 +129,8 @@ pub fn worthless(rows: &Rows, row: &TokenRow, now_ms: u64) -> Result<Option<Refu
     })
 }
 
-/// The reason why the bearer of a spent token can't get another certificate for this subject, if these rows show one.
+/// The reason why the party that spent a token can't get another certificate for `subject`. Returns `None` if this
+/// member's state shows no such reason.
 pub fn unanswerable(
     rows: &Rows,
     spent: &Spent,

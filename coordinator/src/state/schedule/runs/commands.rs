@@ -1,7 +1,7 @@
-//! The commands that queue, start, report and finish runs, and set a host group's cap.
+//! The commands that queue, start, report and finish runs, and set a host group's limit of concurrent runs.
 //!
-//! All of them compare before they set, so the scheduler needs no session: a repeated command finds its change already
-//! made.
+//! Each command is a compare-and-set, so the scheduler needs no client session to deduplicate retries: a repeated
+//! command finds its change already made.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::features::FeatureLevel;
@@ -72,7 +72,8 @@ pub struct SetHostGroupCap {
 
 impl Effect for QueueRun {
     fn audited(&self) -> Option<Audited> {
-        // Only runs that an operator requests are privileged, so the scheduler's are not audited.
+        // Only an operator's request for a run is a privileged action, so runs that the scheduler queues are not
+        // audited.
         match self.plan.cause {
             RunCause::Schedule | RunCause::Retry => None,
             RunCause::Manual => Some(Audited::new("run.request", &self.run)),
@@ -115,7 +116,7 @@ impl Effect for StartRun {
         let mut group = cx.change.get::<HostGroups>(&host_group)?.unwrap_or_default();
         let is_forced = self.plan.cause == RunCause::Forced;
         if !is_forced && group.running >= group.cap {
-            // The members of a recovery set start together.
+            // The sources of a recovery set must start together, so they may exceed the host group's limit.
             let policy = cx.change.get::<Contracts>(&self.plan.source)?;
             require(policy.is_some_and(|policy| policy.contract().set.is_some()), Refusal::HostGroupFull)?;
         }
@@ -228,7 +229,8 @@ const fn snapshot_of(outcome: RunOutcome) -> Option<SnapshotId> {
     }
 }
 
-/// The outcome to record. A run with a snapshot has succeeded if the snapshot is protected, and is otherwise durable.
+/// The outcome to record. A run with a snapshot has succeeded if the snapshot is protected, and is otherwise captured
+/// (`Durable`).
 fn recorded_outcome(cx: &Context<'_>, run: &RunRow, outcome: RunOutcome) -> Result<RunOutcome, Fault> {
     let Some(snapshot) = snapshot_of(outcome) else { return Ok(outcome) };
     let row = cx.need::<Snapshots>(&snapshot, ResourceKind::Snapshot)?;

@@ -1,4 +1,5 @@
-//! Approvals from feature level 13: people, reduced protection, and combined requests.
+//! Tests of the approval rules that feature level 13 adds: who counts as a second person, changes that reduce
+//! protection, and requests that combine several changes.
 
 use serde_json::{Value, json};
 use strongroom_access::approval::{Description, Explanation};
@@ -31,7 +32,7 @@ fn guarded() -> World {
     at_level(FeatureLevel::GOVERNANCE, true)
 }
 
-/// The source's first policy with some other settings.
+/// A command that sets source 1's original backup policy, with the settings in `changes` overridden.
 fn policy(changes: &Value) -> Command {
     let mut policy = serde_json::to_value(allow(&["de"]).contract.contract()).unwrap();
     policy.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());

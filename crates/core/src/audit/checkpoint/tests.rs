@@ -138,8 +138,8 @@ proptest! {
             && let Ok(changed) = SignedCheckpoint::parse(&text)
         {
             prop_assert_eq!(changed.to_string(), text);
-            // A change may turn the cosignature into that of an unknown key, but must never yield a different
-            // checkpoint.
+            // A modified note may still verify, because the cosignature may now name an unknown key and be ignored. It
+            // must never yield a different checkpoint.
             if let Ok(after) = changed.verify(&trusted()) {
                 prop_assert_eq!(after.checkpoint(), before.checkpoint());
                 prop_assert!(after.cosigners().is_empty());

@@ -1,5 +1,5 @@
-//! The text fields of an event. Each has its own type, a length limit, and no characters that could disguise a line's
-//! content.
+//! The text fields of an audit event. Each has its own type and a length limit, and rejects characters that could make
+//! a displayed event misleading.
 
 use std::fmt;
 
@@ -68,7 +68,8 @@ text!(
     |text| text.contains('.') && text.split('.').all(is_word)
 );
 text!(
-    /// The object of the action: an id, or a name that is not part of a source's contents. Empty for the whole cluster.
+    /// The object of the action: an id or a name, but never a name from inside a source's data. Empty if the action
+    /// applies to the whole cluster.
     ObjectName,
     "an object",
     "text without line breaks or other control characters",

@@ -41,7 +41,8 @@ fn a_changed_byte_never_proves_a_different_event() {
             bytes[at] ^= 1 << bit;
             let Ok(text) = String::from_utf8(bytes) else { continue };
             let Ok(proof) = EventProof::parse(&text) else { continue };
-            // Signatures of unknown keys are ignored, and a change may turn the cosignature into one.
+            // The changed proof may still verify: the changed byte can make the cosignature name an unknown key, and
+            // such signatures are ignored.
             if let Ok(proven) = proof.verify(&trusted()) {
                 assert_eq!(proven.event, event(2), "byte {at}");
                 assert!(proven.checkpoint.cosigners().is_empty(), "byte {at}");

@@ -5,7 +5,7 @@ use crate::audit::checkpoint::CheckpointError;
 use crate::audit::keys::KeyName;
 use crate::audit::merkle::{LeafIndex, LogFull, TreeSize};
 
-/// A fault in an export.
+/// A problem that verification found in an export of the audit log.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
     /// The line can't be parsed, or is not in canonical form.
@@ -38,43 +38,43 @@ pub enum Fault {
     /// moved.
     #[error("a checkpoint of {size} events follows {events} events")]
     CheckpointOutOfPlace {
-        /// The checkpoint's size.
+        /// The number of events that the checkpoint covers.
         size: TreeSize,
-        /// The number of events before it.
+        /// The number of events that precede the checkpoint in the export.
         events: TreeSize,
     },
-    /// The log signed two roots for one size.
+    /// The log's key signed two different roots for the same number of events.
     #[error("the log forked: it signed two histories of {size} events")]
     Fork {
-        /// The size.
+        /// The number of events that both conflicting checkpoints cover.
         size: TreeSize,
     },
-    /// The events differ from those that the log signed.
+    /// The Merkle root of the exported events differs from the root in the signed checkpoint.
     #[error("events from {from} up to {size} do not match the signed checkpoint")]
     RootDiffers {
         /// The first event that may have been changed. A valid checkpoint covers the earlier ones.
         from: LeafIndex,
-        /// The size of the checkpoint that does not match.
+        /// The number of events that the mismatching checkpoint covers.
         size: TreeSize,
     },
     /// The export and the reader's earlier checkpoint belong to different logs.
     #[error("the export is for {found}, expected {expected}")]
     AnotherLog {
-        /// The log of the checkpoint.
+        /// The name of the log in the reader's earlier checkpoint.
         expected: KeyName,
-        /// The log of the export.
+        /// The name of the log in the export.
         found: KeyName,
     },
     /// The first events do not match the reader's earlier checkpoint: the log was rewritten or forked.
     #[error("the first {size} events do not match the earlier checkpoint")]
     EarlierDiffers {
-        /// The size of the earlier checkpoint.
+        /// The number of events that the reader's earlier checkpoint covers.
         size: TreeSize,
     },
     /// The export has fewer events than the reader's earlier checkpoint.
     #[error("{events} events; the earlier checkpoint has {size}")]
     BelowEarlier {
-        /// The size of the earlier checkpoint.
+        /// The number of events that the reader's earlier checkpoint covers.
         size: TreeSize,
         /// The number of events in the export.
         events: TreeSize,

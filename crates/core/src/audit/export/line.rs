@@ -9,8 +9,8 @@ use crate::audit::merkle::LeafIndex;
 use crate::audit::note::NOTE_BYTES_MAX;
 use crate::codec::Hex;
 
-/// The maximum length of a line: a note that JSON escaping has doubled, plus the surrounding fields. Event lines are
-/// shorter.
+/// The maximum length of a line in an audit export. It allows for a signed checkpoint that doubles in size through JSON
+/// escaping, plus the surrounding fields. Event lines are shorter.
 pub const LINE_BYTES_MAX: usize = 2 * NOTE_BYTES_MAX + 1024;
 
 /// The maximum number of public keys in a header.
@@ -25,7 +25,7 @@ pub enum LineFault {
     /// The line exceeds [`LINE_BYTES_MAX`].
     #[error("the line is {bytes} bytes; the limit is {LINE_BYTES_MAX}")]
     TooLong {
-        /// Its length.
+        /// The length of the line.
         bytes: usize,
     },
     /// The line is not JSON of the expected shape.
@@ -39,7 +39,7 @@ pub enum LineFault {
     UnknownSchema {
         /// The schema.
         schema: String,
-        /// Its version.
+        /// The schema version that the export states.
         version: u32,
     },
     /// The header has too many keys.
@@ -51,12 +51,12 @@ pub enum LineFault {
         /// The cause.
         source: EventError,
     },
-    /// The line is not in canonical form. Its readable fields may differ from the event's bytes.
+    /// The line is not in canonical form. For example, its human-readable fields may not match the encoded event.
     #[error("the line is not in canonical form: a readable field or the formatting was changed")]
     Form,
 }
 
-/// A line.
+/// One line of an audit export.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "line", rename_all = "lowercase")]
 pub(super) enum Line {
@@ -84,7 +84,7 @@ impl Header {
 pub(super) struct EventLine {
     pub(super) leaf: LeafIndex,
     pub(super) bytes: Hex,
-    /// The readable form of `bytes`. It is derived from them, and never parsed.
+    /// The event in human-readable form. This field is always derived from `bytes`, and never parsed from the line.
     #[serde(skip_deserializing)]
     pub(super) event: Option<AuditEvent>,
 }

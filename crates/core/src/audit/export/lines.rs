@@ -1,11 +1,11 @@
-//! Splits a byte stream into export lines, with bounded memory and with their line feeds.
+//! Splits a byte stream into the lines of an audit export, using bounded memory. Each line keeps its line feed.
 
 use std::io::{self, BufRead, Read as _};
 
 use super::line::LINE_BYTES_MAX;
 
 /// Splits a stream into lines for [`super::verify_export`]. Unlike [`BufRead::lines`], it keeps the line feeds, so that
-/// a missing final one is detected, and it limits the length of a line that it reads into memory.
+/// a missing final line feed is detected. It also limits the length of a line that it reads into memory.
 #[derive(Debug)]
 pub struct ExportLines<R>(R);
 

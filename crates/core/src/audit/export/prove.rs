@@ -1,8 +1,8 @@
 //! Builds the proof of one event from an export alone.
 //!
-//! The whole export is verified with the reader's trusted keys in the same pass, and no proof is produced if that
-//! fails. The proof refers to the export's last checkpoint. Building it needs as much memory as a verification, plus
-//! one path.
+//! The whole export is verified with the reader's trusted keys in the same pass, and no proof is produced if
+//! verification fails. The proof refers to the export's last checkpoint. Building it needs as much memory as a
+//! verification, plus one Merkle path.
 
 use super::fault::VerifyError;
 use super::line::Line;

@@ -24,7 +24,7 @@ fn head(events: u64) -> TreeHead {
     frontier.head()
 }
 
-/// The lines of an export with checkpoints at these sizes.
+/// The lines of an audit export that has a checkpoint after each of these numbers of events.
 fn export(checkpoints: &[u64]) -> Vec<String> {
     let keys = vec![log().verifier_key().clone(), witness().verifier_key().clone()];
     let (mut writer, header) = ExportWriter::start(name("example.org/strongroom/audit"), keys).unwrap();
@@ -59,7 +59,7 @@ fn checkpoint(head: TreeHead) -> Checkpoint {
     Checkpoint::new(name("example.org/strongroom/audit"), head)
 }
 
-/// Appends a matching end line, as a forger would.
+/// Appends an end line whose counts and hash match `lines`, as a forger would.
 fn with_end(lines: &[String]) -> Vec<String> {
     let count = |kind: &str| lines.iter().filter(|line| line.contains(&format!("{{\"line\":\"{kind}\""))).count();
     let sum = hex::encode(crate::merkle::sha256(&[lines.concat().as_bytes()]));

@@ -4,8 +4,8 @@
 //!   header ──► events and checkpoints, as they come ──► end
 //! ```
 //!
-//! Verification stops at the first fault, so nothing is known about later lines. It keeps only a frontier, the last
-//! checkpoint and one line in memory, however long the export is.
+//! Verification stops at the first fault, so nothing is known about later lines. It keeps only the right edge of the
+//! Merkle tree (its frontier), the last checkpoint and one line in memory, however long the export is.
 
 use aws_lc_rs::digest;
 use serde::Serialize;
@@ -22,16 +22,17 @@ use crate::time::WallTime;
 /// The result of a successful verification.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Report {
-    /// The log.
+    /// The name of the audit log.
     pub origin: KeyName,
     /// The number of events and their root.
     #[serde(flatten)]
     pub head: TreeHead,
     /// The number of verified checkpoints.
     pub checkpoints: u64,
-    /// The trusted keys other than the log's that signed the last checkpoint.
+    /// The names of the trusted keys that signed the last checkpoint, apart from the log's own key.
     pub cosigners: Vec<KeyName>,
-    /// The size of the earlier checkpoint that the export extends, if one was given.
+    /// If the caller supplied an earlier checkpoint, the number of events that it covers. The export extends that
+    /// checkpoint.
     pub extends: Option<TreeSize>,
     /// Wall clock of the first event.
     #[serde(serialize_with = "rfc3339")]
@@ -97,7 +98,8 @@ impl<'a> ExportVerifier<'a> {
         }
     }
 
-    /// Verifies the next line, including its line feed. After a finding, all further calls fail and there is no report.
+    /// Verifies the next line, including its line feed. Once a line has failed, all further calls fail, including
+    /// `finish`.
     pub fn push(&mut self, text: &str) -> Result<(), Finding> {
         self.read(text).map(drop)
     }
@@ -116,7 +118,7 @@ impl<'a> ExportVerifier<'a> {
         taken.map_err(|fault| Finding { line: self.lines, fault })
     }
 
-    /// Ends the check.
+    /// Ends the verification, and returns a report if the export was complete and valid.
     pub fn finish(self) -> Result<Report, Finding> {
         let found = |fault| Finding { line: self.lines + 1, fault };
         match (self.origin, self.signed, self.is_ended && !self.is_refused) {
@@ -172,7 +174,8 @@ impl<'a> ExportVerifier<'a> {
         self.compare_with_earlier()
     }
 
-    /// When the size reaches that of the earlier checkpoint, checks that the roots match.
+    /// If exactly as many events have been read as the caller's earlier checkpoint covers, checks that their root
+    /// matches that checkpoint.
     fn compare_with_earlier(&self) -> Result<(), Fault> {
         let due = self.earlier.map(Checkpoint::head).filter(|head| head.size == self.frontier.size());
         match due {

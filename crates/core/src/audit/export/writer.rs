@@ -18,19 +18,20 @@ pub enum ExportRefused {
     /// There are too many keys for a header.
     #[error("a header names at most {HEADER_KEYS_MAX} keys, and {keys} were given")]
     TooManyKeys {
-        /// How many were given.
+        /// The number of keys that were given.
         keys: usize,
     },
     /// A checkpoint of another log.
     #[error("the checkpoint belongs to another log: {found}")]
     AnotherLog {
-        /// That log.
+        /// The name of the log that the checkpoint belongs to.
         found: KeyName,
     },
-    /// A checkpoint must directly follow the events that it covers, and only one is allowed for each size.
+    /// A checkpoint must directly follow the events that it covers, and no two checkpoints may cover the same number of
+    /// events.
     #[error("a checkpoint of {size} events can't follow {events} events")]
     OutOfPlace {
-        /// The checkpoint's size.
+        /// The number of events that the checkpoint covers.
         size: TreeSize,
         /// The number of events written.
         events: TreeSize,
@@ -38,7 +39,7 @@ pub enum ExportRefused {
     /// The events' root differs from the checkpoint's.
     #[error("the events do not match the root of the checkpoint of {size} events")]
     RootDiffers {
-        /// The checkpoint's size.
+        /// The number of events that the checkpoint covers.
         size: TreeSize,
     },
     /// No checkpoint follows the last event.

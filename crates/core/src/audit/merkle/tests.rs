@@ -28,7 +28,7 @@ pub(in crate::audit) fn head(leaves: &[TreeHash]) -> TreeHead {
     TreeHead { size: TreeSize(leaves.len() as u64), root: naive(leaves) }
 }
 
-/// A store that holds only the leaf hashes and the hashes that appends returned.
+/// An in-memory hash store. It holds only the leaf hashes, and the subtree hashes that `Frontier::append` returned.
 #[derive(Default)]
 pub(in crate::audit) struct Rows {
     pub(in crate::audit) frontier: Frontier,

@@ -1,4 +1,4 @@
-//! Notes and their texts.
+//! Tests of parsing and formatting signed notes.
 
 use proptest::prelude::*;
 use proptest::sample::Index;

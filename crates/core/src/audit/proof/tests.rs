@@ -200,7 +200,7 @@ fn missing_hashes_and_out_of_range_requests_yield_no_proof() {
     assert!(matches!(root_at(&rows, TreeSize(u64::MAX)), Err(ProofError::OutOfRange { .. })));
 }
 
-/// A change of a path.
+/// A way to tamper with the path of a Merkle proof.
 #[derive(Clone, Debug)]
 enum Change {
     Flip(Index, usize, u8),

@@ -1,4 +1,4 @@
-//! Tests slots and windows against reference implementations that iterate minute by minute.
+//! Tests scheduled times and run windows against reference implementations that iterate minute by minute.
 
 use std::collections::BTreeSet;
 
@@ -20,13 +20,15 @@ fn local_minute(zone: &TimeZone, at: i64) -> i64 {
     (at + i64::from(zone.to_offset(stamp).seconds())).div_euclid(60)
 }
 
-/// The weekday and the minute of the day of a local minute. 1 January 1970 was a Thursday.
+/// Splits a count of local minutes since 1970 into the weekday (0 for Monday) and the minute of the day. 1 January 1970
+/// was a Thursday.
 fn day_and_minute(local_minute: i64) -> (usize, u16) {
     let day = usize::try_from((local_minute.div_euclid(1440) + 3).rem_euclid(7)).unwrap();
     (day, u16::try_from(local_minute.rem_euclid(1440)).unwrap())
 }
 
-/// All slots from `from` to `to`. A slot is the instant at which local time first reaches or passes its time.
+/// Finds all scheduled instants from `from` to `to`, minute by minute. An instant is scheduled if the local clock then
+/// reaches or passes a configured time of day for the first time.
 fn naive_slots(slots: &Slots, from: i64, to: i64) -> Vec<i64> {
     let mut reached = (1..=4 * 60).map(|minute| local_minute(&slots.zone, from - minute * 60)).max().unwrap();
     let mut found = Vec::new();
@@ -169,7 +171,7 @@ fn daily(zone: usize, minutes: &[u16]) -> Recurrence {
     Recurrence::Calendar(Slots { zone: zones()[zone].clone(), days: [true; 7], minutes: minutes.to_vec() })
 }
 
-/// Asserts that the slots after `from` begin with `expected`.
+/// Asserts that the next scheduled times after `from` are `expected`.
 fn assert_slots(recurrence: &Recurrence, from: &str, expected: &[&str]) {
     let mut at = second(from);
     for slot in expected {
@@ -217,7 +219,8 @@ fn a_century_of_slots_is_counted_without_iterating() {
     assert_eq!(Recurrence::Every { step_s: 3600 }.count_between(from, to), 36_524 * 24 - 1);
 }
 
-/// At 02:46 in the second occurrence of the hour, that day's 02:50 slot has already passed.
+/// The count starts at 02:46 local time, in the second occurrence of an hour that a clock change repeats. That day's
+/// 02:50 run was due in the first occurrence, so it is not counted.
 #[test]
 fn a_count_from_a_repeated_hour_excludes_its_first_occurrence() {
     let (from, to) = (second("2027-10-31T01:46:00Z"), second("2028-01-30T12:00:00Z"));

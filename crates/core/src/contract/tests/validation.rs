@@ -1,4 +1,4 @@
-//! Tests which policies are rejected, and which key each error names.
+//! Tests which policies are rejected, and which setting each error names.
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use proptest::prelude::*;

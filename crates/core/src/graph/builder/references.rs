@@ -14,7 +14,8 @@ use crate::graph::resolved::Kind;
 use crate::graph::rules::{ANY_CLASS, ConventionalRule, EmbeddedRule, GenericRule, Holds, RuleError};
 use crate::graph::types::{TypeMap, TypeTarget};
 
-/// A reference whose columns have no slots in the class's plan yet.
+/// A reference that is about to be added to a `ClassPlan`. Its columns are not yet registered for extraction from
+/// records.
 struct NewReference<'r> {
     kind: Kind,
     name: String,
@@ -57,7 +58,8 @@ impl GraphBuilder<'_> {
         });
     }
 
-    /// A rule's condition; `None` if the class lacks one of its columns.
+    /// Builds the `Condition` for a rule's `when` map of columns to required values. Returns `None` if the class lacks
+    /// one of those columns.
     fn condition(&mut self, class: usize, when: &BTreeMap<String, String>) -> Option<Condition> {
         let columns: Vec<ColumnId> = when.keys().map(|name| self.column(class, name)).collect::<Option<_>>()?;
         let mut values = Vec::new();
@@ -175,7 +177,8 @@ impl GraphBuilder<'_> {
         Ok(())
     }
 
-    /// Columns that match a pattern and do not already form an unconditional single-column reference.
+    /// The class's columns whose names match `pattern`. A column is skipped if it is already the only column of an
+    /// unconditional reference.
     fn undeclared_columns(&self, class: usize, pattern: &str) -> Vec<(ColumnId, String)> {
         let Some(plan) = self.graph.plans.get(class) else { return Vec::new() };
         let is_declared =

@@ -1,4 +1,5 @@
-//! Applies the structural rules: owners, edges and required ends.
+//! Applies a profile's structural rules: which records have an owner, which records link other records (edges), and
+//! which need a minimum number of endpoints, as a cable needs two.
 
 use crate::record::ColumnId;
 

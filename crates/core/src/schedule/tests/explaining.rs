@@ -1,4 +1,4 @@
-//! Tests that explanations match what the planner then does.
+//! Tests that the predictions of `explain` match what the scheduler then does.
 
 use proptest::prelude::*;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! One test for each rule, with clocks that don't jump.
+//! One test for each scheduling rule, with clocks that don't jump.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Members of a recovery set start together.
+//! Tests that the sources in a recovery set start their runs together.
 
 use serde_json::json;
 

@@ -78,7 +78,7 @@ pub(super) struct RunModel {
     pub(super) run_minutes_max: u64,
 }
 
-/// Sources, runs and clocks.
+/// The state of a scheduler simulation: its sources, runs and clocks.
 pub(super) struct World {
     pub(super) rng: SeededRng,
     pub(super) now: Now,
@@ -87,7 +87,7 @@ pub(super) struct World {
     pub(super) run_model: RunModel,
     /// The runs in progress: when each ends, and whether it succeeds.
     ends: BTreeMap<SourceId, (ClusterTimeMs, bool)>,
-    /// The number of starts in each period, and whether one succeeded.
+    /// For each source and schedule period: the number of runs started, and whether any of them succeeded.
     attempts: BTreeMap<(SourceId, Period), (u32, bool)>,
     pub(super) starts: BTreeMap<SourceId, Vec<ClusterTimeMs>>,
 }
@@ -134,7 +134,7 @@ impl World {
         planned
     }
 
-    /// Checks a start against a simple, independent statement of the rules.
+    /// Checks a planned run against a simple, independent implementation of the scheduling rules.
     fn check(&mut self, start: &StartRun) {
         let view = self.views.iter().find(|view| view.source == start.source).unwrap();
         let contract = view.terms.contract();

@@ -1,4 +1,5 @@
-//! The keyring's file format: JSON with bytes in hexadecimal. Version 1 is unsigned, 2 is signed, and 3 is certified.
+//! The keyring's file format: JSON with bytes in hexadecimal. Version 1 is unsigned, 2 is signed, and 3 also has
+//! certificates for the signing authority.
 //!
 //! An unknown version and a corrupt document give different errors. Unknown fields are rejected: a keyring is rewritten
 //! as a whole, so any field that a reader skipped would be lost.

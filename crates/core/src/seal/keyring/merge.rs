@@ -1,7 +1,8 @@
-//! Compares and merges keyrings, without a key.
+//! Compares and merges keyrings, without needing a recovery key.
 //!
-//! Unsigned keyrings only grow. A signed keyring's keys are replaced as a whole by a later revision. That revision must
-//! be signed by the keyring's authority, or by a successor that the authority has certified.
+//! Entries can be added to an unsigned keyring, but never removed. A signed keyring's keys are replaced as a whole by a
+//! later revision. That revision must be signed by the keyring's authority, or by a successor that the authority has
+//! certified.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,8 +29,10 @@ impl Keyring {
         (self.profile, self.domain) == (other.profile, other.domain)
     }
 
-    /// Whether the signed keys of `other` may replace this keyring's keys. An unsigned keyring has no authority to
-    /// compare with, so the caller must then trust the origin of `other`, unless `other` is certified.
+    /// Whether the signed epochs and wraps of `other` may replace those of this keyring.
+    ///
+    /// If this keyring is unsigned, it names no authority against which the signer of `other` can be checked. The
+    /// caller must then trust the origin of `other`, unless `other` has certificates for its authority.
     fn accepts_keys_of(&self, other: &Self) -> bool {
         self.is_of_domain(other)
             && self.first_epoch() == other.first_epoch()
@@ -39,19 +42,22 @@ impl Keyring {
             && other.has_valid_signature()
     }
 
-    /// This keyring's sources with the signed keys of `other`; `None` if those keys are older, or belong to another
-    /// authority.
+    /// Combines this keyring's sources with the signed epochs and wraps of `other`. Returns `None` if `other` is older,
+    /// or is signed by an unrelated authority.
     pub fn with_keys_of(&self, other: &Self) -> Option<Self> {
         self.accepts_keys_of(other).then(|| Self { sources: self.sources_under(other), ..other.without_sources() })
     }
 
-    /// Orders keyrings by authority count, then revision, so that a later epoch outranks every revision that a revoked
-    /// key can sign.
+    /// The sort key that decides which of two keyrings is newer: the number of authorities so far, then the revision.
+    ///
+    /// A revocation adds an epoch with a new authority. The resulting keyring therefore outranks every revision that
+    /// the holder of the revoked key can sign.
     fn generation(&self) -> (usize, u64) {
         (self.authorities().count(), self.revision())
     }
 
-    /// Whether `other` has a different authority, under which this keyring's endorsements are invalid.
+    /// Whether `other` has a different authority than this keyring. If so, this keyring's endorsements are invalid in
+    /// `other`.
     fn is_succeeded_by(&self, other: &Self) -> bool {
         self.authority().is_some_and(|own| other.authority() != Some(own))
     }
@@ -64,8 +70,8 @@ impl Keyring {
         sources
     }
 
-    /// Whether `next` may replace this keyring: `next` has all of this keyring's sources, and either all of its wraps
-    /// or a later revision of them.
+    /// Whether `next` may replace this keyring. `next` must contain all of this keyring's sources. It must also contain
+    /// all of this keyring's wraps, or be a later signed revision.
     pub fn grows_into(&self, next: &Self) -> bool {
         // Use maps for the lookups, because either keyring could come from a compromised agent and have tens of
         // thousands of entries.
@@ -94,8 +100,8 @@ impl Keyring {
     /// cipher suite, in the public key of an epoch, or in the id key of a source.
     ///
     /// The wraps of two unsigned keyrings are combined. Otherwise this keyring's wraps are kept, unless `other` has a
-    /// later revision by the same authority or a successor. Merging makes an unsigned keyring signed only if `other` is
-    /// certified.
+    /// later revision by the same authority or a successor. If this keyring is unsigned, the result is signed only if
+    /// `other` has certificates for its authority.
     pub fn merged_with(&self, other: &Self) -> Option<Self> {
         let mut merged = if self.signature.is_none() && other.signature.is_none() {
             Self { epochs: self.pooled_epochs(other)?, ..self.without_sources() }

@@ -1,4 +1,5 @@
-//! Gives each recovery key a key pair, its *recipient*, so that a new epoch can be encrypted for a key that is offline.
+//! Gives each recovery key a key pair, called its *recipient*. A new epoch's private key is encrypted to the
+//! recipient's public key, so the recovery key itself can stay offline.
 
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -18,13 +19,14 @@ pub(super) struct RecipientKey {
     service: ServiceKind,
     service_id: String,
     pub(super) public_key: Hex,
-    /// The private key, wrapped by the recovery key.
+    /// The private key that belongs to `public_key`, wrapped by the recovery key.
     private_key: Hex,
     /// The newest epoch's private key, encrypted to `public_key`.
     pub(super) newest_epoch: Hex,
 }
 
-/// The recipients of a new domain, whose unsigned keyring has no field for them.
+/// A signed list of a new domain's recipients (one key pair per recovery key). The list is a separate document, because
+/// a new keyring is unsigned and that format has no field for recipients.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RecipientList {
@@ -37,7 +39,7 @@ impl RecipientKey {
         self.service == *kind && self.service_id == id
     }
 
-    /// The recipient's encoding in a signed message.
+    /// Encodes all fields, for inclusion in a message that is to be signed.
     pub(super) fn encoded(&self) -> Vec<u8> {
         let Self { service, service_id, public_key, private_key, newest_epoch } = self;
         let mut encoded = Vec::new();
@@ -53,13 +55,14 @@ fn list_message(recipients: &[RecipientKey]) -> Vec<u8> {
 }
 
 impl Keyring {
-    /// The recovery keys without a recipient, which must be available before a new epoch can start.
+    /// The recovery keys that have no recipient (a key pair to which new epochs are encrypted). Before a new epoch can
+    /// start, each of these keys must be available so that its recipient can be created.
     pub fn keys_without_recipient(&self) -> Vec<KeyInfo> {
         self.keys().into_iter().filter(|key| self.recipient_of(key).is_none()).collect()
     }
 
-    /// Creates a recipient for the key that opened the keyring, replacing any earlier one. The keyring must be signed
-    /// afterwards.
+    /// Creates or replaces the recipient of the recovery key that opened the keyring. A recipient is a key pair to
+    /// which new epochs are encrypted. The keyring must be signed afterwards.
     pub fn add_recipient(
         &mut self,
         opened: &OpenKeyring,
@@ -76,7 +79,8 @@ impl Keyring {
         Ok(())
     }
 
-    /// Creates recipients for these keys and returns them as a signed document. The keyring is not changed.
+    /// Creates a recipient key pair for each recovery key in `services`, and returns the recipients as a signed
+    /// document. The keyring is not changed.
     pub fn export_recipients(
         &self,
         services: &[&dyn KeyService],
@@ -93,8 +97,8 @@ impl Keyring {
             .map_err(|_| KeyringError::Damaged { what: "its recipients can't be written" })
     }
 
-    /// Adds missing recipients from a document that [`Self::export_recipients`] wrote. The keyring must be signed
-    /// afterwards.
+    /// Adds the recipient key pairs that this keyring lacks, from a document that [`Self::export_recipients`] wrote.
+    /// The keyring must be signed afterwards.
     pub fn import_recipients(
         &mut self,
         opened: &OpenKeyring,
@@ -129,7 +133,8 @@ impl Keyring {
             newest_epoch: Hex(self.encrypt_epoch(newest, &pair.public, entropy)?),
             public_key: Hex(pair.public),
         };
-        // Test the wrap now, because the key may be offline when the wrap is first needed.
+        // Check now that the recovery key decrypts the new wrap, because the recovery key may be offline when the wrap
+        // is first needed.
         let is_proven =
             self.unwrap_recipient(service, &recipient)?.is_some_and(|it| it.as_slice() == pair.private.as_slice());
         is_proven.then_some(recipient).ok_or(KeyringError::Damaged { what: "a key does not decrypt its recipient" })
@@ -145,7 +150,8 @@ impl Keyring {
         }
     }
 
-    /// A recipient's private key; `None` if its wrap is corrupt.
+    /// Unwraps the private key of `recipient` with the recovery key in `service`. Returns `None` if the wrap is
+    /// corrupt.
     pub(super) fn unwrap_recipient(
         &self,
         service: &dyn KeyService,

@@ -1,8 +1,9 @@
-//! Signed keyrings: a key holder replaces the list of keys, and endorses the signing keys of sources.
+//! Signed keyrings, in which the holder of a recovery key can replace the list of recovery keys and endorse the signing
+//! keys of sources.
 //!
-//! The *authority* is a signing key that is derived from an epoch's private key: the newest in a certified keyring, and
-//! otherwise the first. Every key holder can therefore sign, and can check a signature without trusting anything that
-//! the keyring states.
+//! The *authority* is a signing key that is derived from an epoch's private key. A certified keyring (format version 3)
+//! uses the newest epoch, and other keyrings use the first. Every holder of a recovery key can therefore derive the
+//! authority, to sign or to check a signature without trusting anything that the keyring states.
 
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -18,7 +19,8 @@ const AUTHORITY_INFO: &[u8] = b"strongroom v2 keyring authority";
 const KEYS_INFO: &[u8] = b"strongroom v2 keyring";
 const ENDORSEMENT_INFO: &[u8] = b"strongroom v2 signing key";
 
-/// Appended to the private key in a wrap made for a signed keyring, so that removal of the signature is detected.
+/// A byte that is appended to an epoch's private key before the key is wrapped for a signed keyring. Finding this byte
+/// in an unsigned keyring shows that the signature was removed.
 pub(super) const SIGNED_MARK: u8 = 2;
 
 /// The signature over a keyring's epochs and wraps.
@@ -45,7 +47,7 @@ pub struct KeyInfo {
 }
 
 impl KeyInfo {
-    /// Whether both name the same key.
+    /// Whether `self` and `other` identify the same recovery key.
     pub fn is_same(&self, other: &Self) -> bool {
         (&self.kind, &self.id) == (&other.kind, &other.id)
     }
@@ -68,14 +70,14 @@ pub struct Endorsement {
     pub signature: Hex,
 }
 
-/// The result of a key holder's check of a keyring's list of keys.
+/// The result of checking the signature over a keyring's list of recovery keys. The check needs a recovery key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Authenticity {
-    /// The list is not signed.
+    /// The keyring's list of recovery keys is not signed.
     Unsigned,
-    /// A key holder signed the list, and it is unmodified.
+    /// The keyring's list of recovery keys is unmodified, and was signed by the holder of a recovery key.
     Valid,
-    /// The list was modified after it was signed; the text describes how.
+    /// The keyring's list of recovery keys was modified after it was signed; the text describes how.
     Modified(&'static str),
 }
 
@@ -87,12 +89,12 @@ impl Source {
 }
 
 impl Keyring {
-    /// The revision of the signed list of keys; 0 if the keyring is unsigned.
+    /// The revision of the signed list of recovery keys; 0 if the keyring is unsigned.
     pub fn revision(&self) -> u64 {
         self.signature.as_ref().map_or(0, |signature| signature.revision)
     }
 
-    /// The authority that the keyring names.
+    /// The public key of the authority that the keyring claims as its signer; `None` if the keyring is unsigned.
     pub fn authority(&self) -> Option<&VerifyingKey> {
         self.signature.as_ref().map(|signature| &signature.authority)
     }
@@ -102,14 +104,14 @@ impl Keyring {
         self.epochs.first().iter().flat_map(|epoch| &epoch.wraps).map(KeyInfo::from).collect()
     }
 
-    /// Whether the authority that the keyring names has signed it. Only [`Self::authenticity`] proves that this
-    /// authority is genuine.
+    /// Whether the keyring's signature verifies under the authority key stated in the keyring itself. Only
+    /// [`Self::authenticity`] proves that this authority is genuine.
     pub fn has_valid_signature(&self) -> bool {
         self.signature.as_ref().is_some_and(|it| it.authority.verifies(&self.keys_message(it.revision), &it.bytes))
             && self.has_valid_certificates()
     }
 
-    /// Checks the list of keys.
+    /// Checks whether the list of recovery keys was signed by the genuine authority, which is derived from `opened`.
     pub fn authenticity(&self, opened: &OpenKeyring) -> Authenticity {
         let is_true = |named| self.authority_key(opened).is_ok_and(|key| key.verifying_key() == named);
         match self.authority() {
@@ -121,7 +123,8 @@ impl Keyring {
         }
     }
 
-    /// Wraps every epoch for a key, replacing that key's earlier wraps. The keyring must be signed afterwards.
+    /// Wraps every epoch's private key with a recovery key, replacing that recovery key's earlier wraps. The keyring
+    /// must be signed afterwards.
     pub fn put_key(
         &mut self,
         opened: &OpenKeyring,
@@ -147,14 +150,14 @@ impl Keyring {
         Ok(())
     }
 
-    /// Marks a key as replaced by a rotation. The keyring must be signed afterwards.
+    /// Marks a recovery key as replaced by a rotation. The keyring must be signed afterwards.
     pub fn supersede_key(&mut self, key: &KeyInfo) {
         for wrap in self.epochs.iter_mut().flat_map(|epoch| &mut epoch.wraps) {
             wrap.is_superseded |= wrap.is_by(&key.kind, &key.id);
         }
     }
 
-    /// Removes a key's wraps. The keyring must be signed afterwards.
+    /// Removes a recovery key's wraps. The keyring must be signed afterwards.
     pub fn remove_key(&mut self, key: &KeyInfo) {
         self.record_revocation(key);
         self.remove_recipient(&key.kind, &key.id);
@@ -163,9 +166,10 @@ impl Keyring {
         }
     }
 
-    /// Signs the list of keys as the next revision.
+    /// Increments the keyring's revision, and signs its epochs and wraps.
     pub fn sign(&mut self, opened: &OpenKeyring) -> Result<(), KeyringError> {
-        // Signing must not vouch for an epoch that a depot or an agent has added.
+        // Require the private key of every epoch, so that the signature can't cover an epoch that a depot or an agent
+        // has added.
         self.epochs.iter().try_for_each(|epoch| opened.private(&epoch.public).map(drop))?;
         let wrapped = if self.is_certified() { 1 } else { self.epochs.len() };
         if self.epochs.iter().take(wrapped).any(|epoch| epoch.wraps.is_empty()) {
@@ -177,7 +181,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// Endorses the signing keys of a source, which need not be in this keyring.
+    /// Endorses the signing keys of a source. The source need not be registered in this keyring.
     pub fn endorse(
         &self,
         opened: &OpenKeyring,
@@ -192,8 +196,8 @@ impl Keyring {
         signers.iter().map(endorse).collect()
     }
 
-    /// Adds the endorsements that the keyring's authority has signed, with their signing keys. Does nothing if the
-    /// source is not registered.
+    /// Adds each endorsement that has a valid signature by the keyring's authority, together with the signing key that
+    /// it endorses. Does nothing if the source is not registered.
     pub fn add_endorsements(&mut self, source: SourceId, endorsements: &[Endorsement]) {
         let Ok(at) = self.sources.binary_search_by_key(&source, |entry| entry.id) else { return };
         for Endorsement { signing_key: Hex(key), signature: Hex(signature) } in endorsements {
@@ -210,7 +214,7 @@ impl Keyring {
         }
     }
 
-    /// The signing keys of a source that a key holder has endorsed.
+    /// The source's signing keys that have a valid endorsement by the authority derived from `opened`.
     pub fn endorsed_signers(&self, source: SourceId, opened: &OpenKeyring) -> Vec<VerifyingKey> {
         let entry = self.sources.iter().find(|entry| entry.id == source);
         let Some((entry, key)) = entry.zip(self.authority_key(opened).ok()) else { return Vec::new() };

@@ -19,14 +19,14 @@ const KEYS_INFO: &[u8] = b"strongroom v3 keyring";
 const CERTIFICATE_INFO: &[u8] = b"strongroom v3 authority";
 const EPOCH_INFO: &[u8] = b"strongroom v3 epoch private key";
 
-/// The fields that a certified keyring adds to a signed one.
+/// The extra fields of a certified keyring, which is a signed keyring with a certificate chain for its authorities.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Succession {
-    /// One link for each epoch.
+    /// The certificate chain of the authorities, with one link for each epoch.
     pub(super) links: Vec<Link>,
     pub(super) recipients: Vec<RecipientKey>,
-    /// Whether a key was removed after the newest epoch started.
+    /// Whether a recovery key was removed after the newest epoch started.
     needs_new_epoch: bool,
 }
 
@@ -34,14 +34,16 @@ pub(super) struct Succession {
 #[serde(deny_unknown_fields)]
 pub(super) struct Link {
     authority: Hex,
-    /// Signed by the previous authority or, in the first link, by the epoch's own key.
+    /// The signature that certifies this epoch's authority. The previous epoch's authority signs it, except that the
+    /// first epoch signs with its own private key.
     certificate: Hex,
-    /// The previous epoch's private key, encrypted to this epoch; empty in the first link.
+    /// The previous epoch's private key, encrypted to this epoch's public key; empty for the first epoch.
     previous_epoch: Hex,
 }
 
 impl Succession {
-    /// The message that the authority signs. `keys` is the message for an uncertified signed keyring.
+    /// Builds the message that the authority signs: `keys`, followed by this struct's fields. `keys` is the message
+    /// that would be signed if the keyring had no certificates.
     pub(super) fn message(&self, keys: &[u8]) -> Vec<u8> {
         let mut message = KEYS_INFO.to_vec();
         put_bytes(&mut message, keys);
@@ -85,8 +87,8 @@ impl Keyring {
         Ok(())
     }
 
-    /// Adds an epoch for the current recovery keys, which must all have a recipient. The keyring must be signed
-    /// afterwards.
+    /// Adds an epoch that the current recovery keys can decrypt. Each recovery key must already have a recipient: a key
+    /// pair to which the epoch's private key is encrypted. The keyring must be signed afterwards.
     pub fn start_epoch(&mut self, opened: &mut OpenKeyring, entropy: &dyn Entropy) -> Result<(), KeyringError> {
         if !self.keys_without_recipient().is_empty() {
             return Err(KeyringError::NoRecovery);
@@ -127,7 +129,8 @@ impl Keyring {
         self.authorities().any(|it| self.fingerprint_of(it) == fingerprint) && self.has_valid_signature()
     }
 
-    /// Whether `epoch` is the keyring's newest epoch, or all later epochs are certified.
+    /// Whether `epoch` is the keyring's newest epoch, or is an earlier epoch that a valid certificate chain links to
+    /// the newest.
     pub fn continues(&self, epoch: &EpochPublicKey) -> bool {
         self.newest_epoch() == Some(epoch)
             || (self.is_certified() && self.epochs.iter().any(|it| it.public == *epoch) && self.has_valid_signature())
@@ -165,8 +168,8 @@ impl Keyring {
         !self.is_certified() || issuer.as_ref() == self.authority()
     }
 
-    /// Decrypts the epochs that have no wraps, newest first. Corrupt entries are skipped here, and fail the signature
-    /// check.
+    /// Decrypts the private keys of the epochs that have no wraps, newest first: each epoch's key decrypts the previous
+    /// epoch's key. A corrupt entry is not an error here, because it makes the keyring's signature check fail.
     pub(super) fn open_later_epochs(
         &self,
         service: &dyn KeyService,

@@ -157,7 +157,8 @@ fn signer(byte: u8) -> VerifyingKey {
     SigningKey::from_seed(CipherSuite::Blake3, &[byte; 32]).unwrap().verifying_key().clone()
 }
 
-/// An unsigned keyring of `old` with one source, and its signed successor, which only `new` unwraps.
+/// Returns two versions of a keyring with one source. The first is unsigned and has the recovery key `old`. The second
+/// is signed, and only `new` unwraps it.
 fn replaced(old: &TestService, new: &TestService) -> (Keyring, Keyring) {
     let mut unsigned = keyring(CipherSuite::Blake3, &[old]);
     unsigned.register_source(SOURCE, &IdKey::from_bytes([6; 32]), &signer(5), &Seeded::new(2)).unwrap();

@@ -7,7 +7,7 @@ use crate::codec::{Malformed, Reader, put_bytes, put_varint};
 use crate::limits::RECORD_COLUMNS_MAX;
 use crate::record::{Cell, CellKind, Cells, ColumnId, put_cell};
 
-/// A splice saves space only if at least this many bytes are unchanged.
+/// Replacing only the middle of a value (a splice) saves space only if at least this many bytes are unchanged.
 const SPLICE_BYTES_MIN: usize = 4;
 
 /// One operation on one column.
@@ -123,7 +123,7 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, out: &mut Vec<Operation<'a>>) ->
 
 /// Applies operations to a record and returns the new record.
 ///
-/// Unsetting a missing column has no effect; splicing one is an error.
+/// Unsetting a missing column has no effect; splicing a missing column is an error.
 pub(super) fn apply(operations: &[Operation<'_>], old: &[u8]) -> Result<Vec<u8>, Malformed> {
     let mut out = Vec::with_capacity(old.len() + 16);
     let mut cells = Cells::new(old);

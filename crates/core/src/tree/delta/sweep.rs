@@ -1,8 +1,9 @@
 //! Sweeps: changes to the same columns of nearly every record of a leaf.
 //!
 //! Examples are a dropped column, a column added with a constant default, and a date that an application sets in all
-//! rows. Each is stored as one operation on the whole base, and individual records then store only how they differ from
-//! the result. Only classes with keys have sweeps, because in a keyless class a changed record is a different record.
+//! rows. A delta stores each such change as one operation on all records of its base leaf, and individual records then
+//! store only how they differ from the result. Only classes with keys have sweeps, because in a keyless class a changed
+//! record is a different record.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -14,11 +15,12 @@ use super::Pair;
 use super::operations::{self, Change, Operation};
 use crate::tree::leaf::{Leaf, LeafBuilder, LeafContext};
 
-/// The number of changed records that are sampled to find candidate operations.
+/// The number of changed records that are sampled to find column operations that may be worth applying to every record
+/// of a leaf.
 const SAMPLES: usize = 3;
 
-/// Finds the operations that reduce the per-record changes when they are applied to the whole base. `both` lists the
-/// records whose keys are in both the base and the leaf.
+/// Finds the column operations that are worth applying to every record of `base`, because fewer per-record changes then
+/// remain. `both` lists the records whose keys are in both `base` and `leaf`.
 pub(super) fn find<'a>(
     context: &LeafContext,
     base: &Leaf,
@@ -64,8 +66,8 @@ pub(super) fn apply<'a>(
     Ok(Cow::Owned(swept.finish()?))
 }
 
-/// Candidate operations: the new values of the columns that differ in a sample of the changed records, ascending by
-/// column.
+/// Samples the changed records, and returns operations that give each changed column its new value, in column order.
+/// These operations are the candidates for being applied to every record of the leaf.
 fn candidates<'a>(base: &Leaf, leaf: &'a Leaf, changed: &[Pair]) -> Result<Vec<Candidate<'a>>, Malformed> {
     let mut scored: Vec<Candidate<'a>> = Vec::new();
     let mut found = Vec::new();
@@ -84,8 +86,8 @@ fn candidates<'a>(base: &Leaf, leaf: &'a Leaf, changed: &[Pair]) -> Result<Vec<C
     Ok(scored)
 }
 
-/// A candidate operation, with the number of records whose change it covers and the number that it would wrongly
-/// change.
+/// An operation that could be applied to every record of a leaf. `helped` counts the records that need this change, and
+/// `hurt` counts the records that the operation would wrongly change.
 struct Candidate<'a> {
     operation: Operation<'a>,
     helped: usize,

@@ -1,7 +1,8 @@
 //! Searches for one leaf or node among the full and delta forms that are stored under its hint (id prefix).
 //!
-//! This module enforces the limits of a search. The search is depth-first: it loads a form, searches for the form's
-//! base in the same way, passes the result up, and releases it before it loads the next form.
+//! This module enforces the limits of a search. The search is depth-first: it loads a form and, for a delta, searches
+//! for the base recursively. The decoded leaf or node is passed to the caller, and released before the next form is
+//! loaded.
 //!
 //! ```text
 //!   id ──► places ──► form ── full ─────────────────────────────► part ──► its id? ──► found
@@ -26,15 +27,15 @@ use crate::tree::params::PartId;
 
 /// A leaf or an inner node. Either is stored in full or as a delta.
 pub(super) trait Part: Sized {
-    /// Whether it is a node above the leaves.
+    /// True for inner nodes, false for leaves.
     const INNER: bool;
-    /// The kind's name in messages.
+    /// The word for this type (leaf or node) in error messages.
     const KIND_NAME: &'static str;
 
     fn of_full(context: &LeafContext, body: &[u8]) -> Result<Self, KeyError>;
     fn of_delta(context: &LeafContext, base: &Self, body: &[u8]) -> Result<Self, KeyError>;
     fn part_id(&self, ids: &IdFunctions) -> PartId;
-    /// A cached part with this hint.
+    /// Looks in the cache `recent` for an entry whose id starts with `hint`.
     fn cached(recent: &VecDeque<(LeafId, Arc<Leaf>)>, hint: Hint) -> Option<Arc<Self>>;
 }
 
@@ -81,11 +82,11 @@ impl Part for Node {
     }
 }
 
-/// Receives the part that a form yields. Returning true ends the search; otherwise the part is dropped and the next
-/// form is tried.
+/// A callback that receives the leaf or node decoded from a stored form. Returning true ends the search; otherwise the
+/// decoded value is dropped and the next form is tried.
 type Visit<'v, E, P> = &'v mut dyn FnMut(&mut SearchState<E>, Arc<P>) -> bool;
 
-/// The search for one part.
+/// A search among the stored forms for one tree leaf or node.
 pub(super) struct Search<'s, S: PartSource> {
     source: &'s S,
     context: &'s LeafContext,
@@ -109,8 +110,8 @@ impl<'s, S: PartSource> Search<'s, S> {
         Self { source, context, recent }
     }
 
-    /// Finds the part with this id. If a form can't be read, the next one is tried, and the error is returned only if
-    /// no form yields the part.
+    /// Finds the leaf or node with this id. If a stored form can't be read, the next form is tried. The read error is
+    /// returned only if no form has the requested id.
     pub(super) fn part<P: Part>(&self, id: PartId) -> Result<Arc<P>, ReadError<S::Error>> {
         let mut state = SearchState { reason: "there is none".to_owned(), failed: None, applied: 0, opened_bytes: 0 };
         let mut found = None;
@@ -133,8 +134,8 @@ impl<'s, S: PartSource> Search<'s, S> {
         }
     }
 
-    /// Visits the parts that the forms under a hint yield. With a `generation`, only full forms and deltas of that
-    /// generation are used.
+    /// Decodes the forms stored under the id prefix `hint`, and visits each resulting leaf or node. If `generation` is
+    /// given, deltas of other generations are skipped.
     fn visit_hint<P: Part>(
         &self,
         hint: Hint,
@@ -152,7 +153,7 @@ impl<'s, S: PartSource> Search<'s, S> {
         }
     }
 
-    /// Visits the part that the form at a location yields.
+    /// Decodes the form stored at `place`, and visits the resulting leaf or node.
     fn at<P: Part>(
         &self,
         place: &S::Place,
@@ -172,8 +173,8 @@ impl<'s, S: PartSource> Search<'s, S> {
         if generation.is_some_and(|wanted| wanted != head.generation) {
             return false;
         }
-        // A form of normal size stays in memory while its base is read. A large one is reloaded, since a chain can have
-        // many large forms.
+        // A delta of normal size stays in memory while its base is read. A large delta is dropped and reloaded
+        // afterwards, because a chain of many large deltas would use too much memory.
         let mut waiting = Some(form).filter(|form| form.body.len() <= FRAME_BYTES_TARGET);
         let mut apply = |state: &mut SearchState<S::Error>, base: Arc<P>| {
             let Some(form) = waiting.take().or_else(|| self.open::<P>(place, state)) else { return false };
@@ -217,7 +218,7 @@ impl<E> SearchState<E> {
         part.map(Arc::new).map_err(|error| self.reason = error.to_string()).ok()
     }
 
-    /// A delta's head, unless its chain has grown too long.
+    /// Parses a delta's header. Returns `None` if `depth` has reached the maximum length of a delta chain.
     fn head_of(&mut self, form: &Form, depth: usize) -> Option<DeltaHead> {
         if depth >= CHAIN_FORMS_MAX {
             "its chain of deltas is too long".clone_into(&mut self.reason);

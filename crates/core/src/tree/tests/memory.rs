@@ -1,11 +1,12 @@
-//! Tests that a reader's memory is bounded, regardless of what is stored under a hint.
+//! Tests that a tree reader's memory is bounded, regardless of what is stored under an id prefix.
 
 use std::sync::Weak;
 
 use super::*;
 use crate::limits::LEAVES_KEPT_BYTES_MAX;
 
-/// A source with a thousand unrelated forms under one hint. It records how many forms were in memory at once.
+/// A `PartSource` with a thousand unrelated forms under one id prefix. It records how many forms were in memory at
+/// once.
 struct FloodedSource {
     full: Vec<u8>,
     delta: Vec<u8>,

@@ -21,7 +21,7 @@ const FAULT_STEPS: u64 = 400;
 const STEPS_MAX: u64 = 20_000;
 /// Number of frames that a connection buffers.
 const LANE_FRAMES_MAX: usize = 6;
-/// The partial pack that survives a crash has a multiple of this length.
+/// When the depot crashes, each partly received pack is truncated to a multiple of this length.
 const PART_BYTES: usize = 1_000;
 
 #[derive(Default)]
@@ -34,7 +34,7 @@ struct Lane {
     is_left: bool,
 }
 
-/// The counters of one run.
+/// The counters of one simulation run.
 #[derive(Debug, Default)]
 pub(super) struct Stats {
     pub(super) breaks: u64,
@@ -223,7 +223,7 @@ impl World {
         self.receiver = receiver;
     }
 
-    /// Performs an effect, as the depot's driver would.
+    /// Performs an effect that the `Receiver` has requested, as a real depot would.
     fn act(&mut self, effect: Effect) -> Option<Event> {
         match effect {
             Effect::Look(pack, _) => {
@@ -263,7 +263,8 @@ impl World {
         None
     }
 
-    /// Abandons a transfer. A partial pack remains, truncated to whole parts and shorter than the received data.
+    /// Abandons a transfer. If the object is a pack, its first bytes remain: the largest multiple of `PART_BYTES` that
+    /// is less than the received length.
     fn abandon_transfer(&mut self, intake: TransferId) {
         if let Some((Object::Pack(pack), mut bytes)) = self.intakes.remove(&intake) {
             bytes.truncate(bytes.len().saturating_sub(1) / PART_BYTES * PART_BYTES);

@@ -1,6 +1,7 @@
 //! A copy-on-write file whose changed pages stay in memory.
 //!
-//! Unchanged pages are read from the base file, up to the shortest length to which the file has been truncated.
+//! Unchanged pages are read from the base file. Bytes that a truncation has cut off are never read from the base file
+//! again, even if the file grows back.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,7 +22,8 @@ pub(super) struct Patched {
 #[derive(Default)]
 struct Changes {
     len: u64,
-    /// Length of the base file's prefix that is still visible wherever no changed page covers it.
+    /// How many of the base file's first bytes have not been cut off by a truncation. Reads return these bytes unless a
+    /// changed page covers them.
     visible_len: u64,
     pages: BTreeMap<u64, Box<[u8]>>,
 }
@@ -43,7 +45,7 @@ impl Patched {
         self.changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads from the visible part of the base file, and fills the rest of `bytes` with zeros.
+    /// Reads from the base file up to `changes.visible_len`, and fills the rest of `bytes` with zeros.
     fn read_below(&self, changes: &Changes, offset: u64, bytes: &mut [u8]) -> Result<(), DiskError> {
         let visible_len =
             usize::try_from(changes.visible_len.saturating_sub(offset)).unwrap_or(usize::MAX).min(bytes.len());
@@ -66,7 +68,8 @@ impl Patched {
     }
 }
 
-/// Splits a range by page. Yields the page number, the offset in the page, and the corresponding part of the range.
+/// Splits `len` bytes at file offset `offset` along page boundaries. For each page, yields the page number, the offset
+/// in the page, and the matching range within the `len` bytes.
 fn parts(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, std::ops::Range<usize>)> {
     let mut done = 0;
     std::iter::from_fn(move || {

@@ -1,7 +1,7 @@
 //! The content of one simulated file, and the effects of a crash on it.
 //!
 //! Tracks how the content that the process sees differs from the durable content: the bytes beyond the synced length,
-//! and the old content of each earlier sector that was overwritten since the last sync.
+//! and the old content of each sector within the synced length that was overwritten since the last sync.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +17,15 @@ const SECTOR_BYTES: usize = 512;
 #[derive(Debug, Default)]
 pub(super) struct Content {
     bytes: Vec<u8>,
-    /// Length of the prefix that survives a crash, except for the sectors in `replaced`.
+    /// The number of bytes at the start of the file that are synced and survive a crash. Sectors listed in `replaced`
+    /// may revert to their old content.
     synced: usize,
     /// The old content of durable sectors that were overwritten, by sector number.
     replaced: BTreeMap<usize, Vec<u8>>,
-    /// The on-disk content of sectors whose write-back failed, although reads still return the new content.
+    /// The old content that remains on disk for each sector whose write-back failed. Reads still return the new
+    /// content.
     unwritten: BTreeMap<usize, Vec<u8>>,
-    /// The durable content, if the file has been truncated below its synced length since the last sync.
+    /// The file's content at the last sync. Set only if a later truncation has cut off synced bytes.
     before_truncation: Option<Vec<u8>>,
 }
 
@@ -32,7 +34,7 @@ impl Content {
         self.bytes.len() as u64
     }
 
-    /// Appends as many of `bytes` as fit, and returns their number.
+    /// Appends as much of `bytes` as fits in `free` bytes of space, and returns the number of bytes appended.
     pub(super) fn append(&mut self, bytes: &[u8], free: u64) -> usize {
         let fitting = bytes.len().min(usize::try_from(free).unwrap_or(usize::MAX));
         self.bytes.extend_from_slice(bytes.get(..fitting).unwrap_or(bytes));
@@ -157,7 +159,8 @@ impl Content {
         true
     }
 
-    /// Saves the durable content of the sectors between two offsets, unless it has been saved since the last sync.
+    /// Before the range `start..end` is overwritten, saves the durable content of its sectors so that a crash can
+    /// restore it. Skips sectors already saved since the last sync.
     fn save_old_sectors(&mut self, start: usize, end: usize) {
         let end = end.min(self.synced);
         if start >= end {

@@ -19,7 +19,7 @@ pub enum Unsynced {
     /// Only the process died, after a failed sync. The kernel treats the unwritten pages as clean and still returns
     /// them to readers, but the next power failure loses them unless they are rewritten.
     Shown,
-    /// The seed decides, for each file and each directory.
+    /// The disk's random seed decides what survives, separately for each file and each directory.
     BySeed,
 }
 

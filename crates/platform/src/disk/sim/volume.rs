@@ -1,7 +1,7 @@
 //! The directory tree of a simulated volume, in its visible and its durable state.
 //!
-//! A directory's pending changes are the ordered steps that lead from its durable entries to its visible ones. Each
-//! step is atomic.
+//! Each directory has a list of unsynced changes, each an atomic *step*. Applying the steps in order to the durable
+//! entries gives the entries that a process sees.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -34,10 +34,10 @@ pub(super) struct Volume {
     pub(super) durable: BTreeMap<String, Node>,
     pub(super) pending: BTreeMap<String, Vec<Step>>,
     pub(super) stream: ChaCha12Rng,
-    /// The number of crashes so far. A file opened in an earlier generation belongs to a dead process.
+    /// The number of crashes so far. A file opened when this count was lower belongs to a dead process.
     pub(super) generation: u64,
     capacity: u64,
-    /// The holder of each lock. A dropped holder has released its lock.
+    /// A weak reference to the guard of each lock, by path. A lock is free once its guard has been dropped.
     locks: BTreeMap<String, Weak<()>>,
     /// Until the next crash, syncs report success and do nothing.
     pub(super) ignores_syncs: bool,
@@ -188,14 +188,15 @@ impl Volume {
         }
     }
 
-    /// Applies a step to the visible state. It becomes durable when its directory is synced.
+    /// Applies a directory change to the state that processes see. The change becomes durable when the directory is
+    /// synced.
     fn change(&mut self, step: Step) {
         let dir = step.first().map_or("", |(path, _)| path::parent(path)).to_owned();
         apply(&mut self.names, &step);
         self.pending.entry(dir).or_default().push(step);
     }
 
-    /// Makes all pending steps of a directory durable.
+    /// Makes all unsynced changes to a directory durable.
     fn persist_dir(&mut self, dir: &str) {
         for step in self.pending.remove(dir).unwrap_or_default() {
             apply(&mut self.durable, &step);
@@ -224,7 +225,7 @@ impl Volume {
     }
 }
 
-/// Applies a step to a table of paths.
+/// Applies an atomic directory change to a table of paths.
 pub(super) fn apply(names: &mut BTreeMap<String, Node>, step: &Step) {
     for (path, node) in step {
         match node {

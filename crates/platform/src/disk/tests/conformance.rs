@@ -1,5 +1,5 @@
-//! The conformance suite that every disk passes: real, simulated, overlay, and behind a failpoint that injects no
-//! fault.
+//! The conformance suite that every disk passes: the real, simulated and overlay disks, and a `FailpointDisk` that
+//! injects no fault.
 
 use std::sync::Arc;
 

@@ -1,21 +1,22 @@
-//! Tests which data survives a crash, and that writers which skip a step are detected.
+//! Tests which data survives a crash, and that simulated crashes expose code that skips a step of a durable write.
 
 use std::sync::Arc;
 
 use crate::disk::{Disk, DiskError, SimDisk, Unsynced, durable_replace, durable_write};
 
-/// Long enough to be torn in several sectors, and with no two sectors alike.
+/// File content that spans several sectors, so that a crash can tear it in several places. No two sectors are alike.
 fn content() -> Vec<u8> {
     (0..3_000_u16).flat_map(u16::to_le_bytes).collect()
 }
 
-/// Number of seeds that a writer must pass to count as correct.
+/// The number of differently seeded crashes that a file-writing function must withstand to count as correct.
 const SEEDS: u64 = 64;
 
 /// A function that writes a file and claims, by returning, that the file survives a crash.
 type Writer = fn(&Arc<dyn Disk>, &str, &[u8]) -> Result<(), DiskError>;
 
-/// Returns the first seed for which a crash after `writer` has returned loses or corrupts the file.
+/// For each seed, runs `writer` to completion and then crashes the disk. Returns the first seed for which the file is
+/// lost or corrupt.
 fn seed_that_breaks(writer: Writer) -> Option<u64> {
     (0..SEEDS).find(|seed| {
         let sim = SimDisk::from_seed(*seed);
@@ -87,7 +88,7 @@ fn a_writer_that_syncs_the_directory_before_the_rename_is_caught() {
     assert!(seed_that_breaks(broken).is_some());
 }
 
-/// A synced file of four bytes to which 2,000 more were written without a sync.
+/// Returns a disk with one file, which has four synced bytes followed by 2,000 unsynced bytes.
 fn half_synced(seed: u64) -> SimDisk {
     let sim = SimDisk::from_seed(seed);
     let mut file = sim.create_new("a").unwrap();
@@ -324,7 +325,8 @@ fn data_of_a_failed_sync_is_readable_until_the_next_power_failure() {
     sim.open_update("a").unwrap().write_at(0, &new).unwrap();
     sim.crash_with(Unsynced::Shown);
     assert_eq!(sim.read("a", 1 << 20).unwrap(), new);
-    // The kernel considers the pages clean, so a sync writes nothing. Only rewritten data becomes durable.
+    // After the failed sync, the kernel considers the unwritten pages clean, so another sync writes nothing. Only
+    // rewritten data becomes durable.
     let file = sim.open_update("a").unwrap();
     file.sync_data().unwrap();
     file.write_at(512, &new[512..1_024]).unwrap();

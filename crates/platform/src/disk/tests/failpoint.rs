@@ -13,7 +13,7 @@ fn new_head() -> Vec<u8> {
     vec![b'n'; 2_000]
 }
 
-/// A simulated disk on which `head` durably holds the old content.
+/// A simulated disk on which the file `head` durably holds `OLD`.
 fn disk_with_head(seed: u64) -> SimDisk {
     let sim = SimDisk::from_seed(seed);
     durable_write(&shared(&sim), "head", OLD).unwrap();

@@ -1,4 +1,4 @@
-//! Tests that need a real directory: permissions, roots, and paths in errors.
+//! Tests that need a real directory: permissions, root directories, and paths in errors.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

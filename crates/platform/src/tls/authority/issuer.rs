@@ -1,6 +1,8 @@
-//! An issuer: the intermediate authority of one member. It signs short-lived certificates, and never another authority.
+//! An issuer: the intermediate certificate authority (CA) of one member. It signs short-lived certificates, and never
+//! another CA.
 //!
-//! Its name contains the member's id, so denying that name rejects everything that the member has signed.
+//! The issuer's SPIFFE id contains the member's id. Putting that SPIFFE id on the deny-list rejects every certificate
+//! that the member has signed.
 
 use std::fmt;
 use std::time::Duration;
@@ -43,14 +45,15 @@ pub struct Issuer {
 }
 
 impl Issuer {
-    /// Reads an issuer's files.
+    /// Parses an issuer's certificate and private key from PEM.
     pub fn from_pem(certificate_pem: &str, key_pem: &str) -> Result<Self, AuthorityError> {
         let certificate = pem::read_certificate(certificate_pem)?;
         let parsed = NamedCertificate::read(&certificate).map_err(|source| AuthorityError::Certificate { source })?;
         Self::assemble(&parsed.id, certificate, PrivateKey::from_pem(key_pem)?)
     }
 
-    /// Combines a certificate that the root has signed with the key that was kept on this member.
+    /// Builds an issuer from its certificate, which the root CA has signed, and its private key, which stayed on this
+    /// member.
     pub(in crate::tls) fn assemble(
         id: &SpiffeId,
         certificate: CertificateDer<'static>,
@@ -101,7 +104,7 @@ impl Issuer {
         self.key.to_pem()
     }
 
-    /// Signs a leaf that is valid for `ttl`, or until the issuer expires if that is sooner.
+    /// Signs a leaf (end-entity) certificate that is valid for `ttl`, or until the issuer expires if that is sooner.
     pub fn issue(
         &self,
         request: &CheckedRequest,

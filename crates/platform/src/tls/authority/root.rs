@@ -1,7 +1,7 @@
-//! The root authority of a trust domain, which signs only issuers.
+//! The root certificate authority of a trust domain, which signs only issuers.
 //!
 //! Its key is needed only to sign or renew issuers and its own certificate. The root certificate is the trust anchor,
-//! and a join token pins it by its hash.
+//! and a join token contains its hash.
 
 use std::fmt;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::tls::request::CheckedRequest;
 use crate::tls::spiffe::{Role, TrustDomain};
 use crate::tls::validity::Validity;
 
-/// The key and certificate of a root.
+/// The key and certificate of a root certificate authority.
 pub struct RootAuthority {
     certificate: CertificateDer<'static>,
     parsed: RootCertificate,
@@ -33,8 +33,8 @@ impl RootAuthority {
         Self::self_signed(PrivateKey::generate()?, trust_domain, Validity::around(now, BACKDATED, ROOT_TTL)?, entropy)
     }
 
-    /// Returns this root with a new certificate that lasts ten years from `now`. Peers trust a root by its name and
-    /// key, so those that hold the earlier certificate need no change.
+    /// Returns this root CA with a new certificate that lasts ten years from `now`. Peers trust a root CA by its name
+    /// and key, which don't change, so peers can keep the earlier certificate.
     pub fn renewed(&self, now: WallTime, entropy: &dyn Entropy) -> Result<Self, AuthorityError> {
         let validity = Validity::around(now, BACKDATED, ROOT_TTL)?.starting_with(self.parsed.validity);
         Self::self_signed(PrivateKey::from_pem(&self.key.to_pem())?, &self.parsed.trust_domain, validity, entropy)
@@ -52,7 +52,7 @@ impl RootAuthority {
         Self::assemble(certificate.into(), key)
     }
 
-    /// Reads a root's files.
+    /// Parses a root CA's certificate and private key from PEM.
     pub fn from_pem(certificate_pem: &str, key_pem: &str) -> Result<Self, AuthorityError> {
         Self::assemble(pem::read_certificate(certificate_pem)?, PrivateKey::from_pem(key_pem)?)
     }
@@ -80,7 +80,7 @@ impl RootAuthority {
         &self.certificate
     }
 
-    /// The trust domain of this root.
+    /// The trust domain of this root CA.
     pub const fn trust_domain(&self) -> &TrustDomain {
         &self.parsed.trust_domain
     }
@@ -90,13 +90,13 @@ impl RootAuthority {
         self.parsed.validity
     }
 
-    /// Whether a root certificate in DER is for this root's key.
+    /// Whether `certificate`, a root certificate in DER, has the same public key as this root CA.
     pub fn has_key_of(&self, certificate: &[u8]) -> bool {
         RootCertificate::read(certificate).is_ok_and(|other| other.public == self.parsed.public)
     }
 
-    /// Signs a new certificate for the name and key in an issuer's certificate. This root must have signed the old
-    /// certificate, which may have expired. Both are in PEM.
+    /// Renews an issuer's certificate, keeping its name and key. The old certificate may have expired, but this root CA
+    /// must have signed it. The old and the new certificate are in PEM.
     pub fn renew_issuer(
         &self,
         certificate_pem: &str,
@@ -109,14 +109,14 @@ impl RootAuthority {
         if !is_signed_by(&der, &self.parsed.public) {
             return Err(AuthorityError::OtherRoot);
         }
-        // Keeping the old start means that a renewal made while the clock is ahead stays valid once the clock is
-        // corrected.
+        // Keep the old certificate's start time. Otherwise, if the clock is ahead now, the new certificate would be not
+        // yet valid once the clock is corrected.
         let validity = Validity::around(now, BACKDATED, lifetime.min(ISSUER_TTL))?.starting_with(old.validity);
         self.sign(&CheckedRequest { id: old.id, public: old.public }, validity, now, entropy)
     }
 
-    /// Signs an issuer's request, for five years or until the root expires if that is sooner. Returns the certificate
-    /// in PEM.
+    /// Signs an issuer's certificate request, for five years or until the root certificate expires if that is sooner.
+    /// Returns the certificate in PEM.
     pub fn sign_issuer(
         &self,
         request: &CheckedRequest,

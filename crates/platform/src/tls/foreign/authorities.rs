@@ -1,8 +1,9 @@
 //! The certificate authorities that are trusted for third-party servers, read from an operator's CA file.
 //!
 //! Chains are verified by rustls's webpki. It rejects some certificates that PostgreSQL's clients accept, so those are
-//! checked here by the simplest safe rule. A certificate that is itself in the file needs no signature. A version 1
-//! certificate or a CA certificate must be signed directly by an authority in the file.
+//! checked here by the simplest safe rule. A server certificate that is itself in the CA file needs no signature. A
+//! server certificate that is X.509 version 1, or is marked as a CA, must be signed directly by an authority in the
+//! file.
 
 use rustls::RootCertStore;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
@@ -35,8 +36,8 @@ impl Authorities {
         if read == 0 { Err(bad) } else { Ok(Self { certificates, roots }) }
     }
 
-    /// Checks that a server's certificate is valid at `now`, and that it is one of these certificates or chains to one
-    /// through `above`.
+    /// Checks that the server's certificate `leaf` is valid at `now` and trusted. It must be in the CA file, or chain
+    /// to a certificate in that file through the intermediates in `above`.
     pub(super) fn verify_chain(
         &self,
         leaf: &CertificateDer<'_>,
@@ -55,7 +56,7 @@ impl Authorities {
         chain.map_err(ServerRefused::of_chain)
     }
 
-    /// Whether one of these authorities has signed a certificate directly, with a hash other than SHA-1.
+    /// Whether one of the trusted CAs has signed a certificate directly, with a hash other than SHA-1.
     fn have_signed(&self, certificate: &X509Certificate<'_>) -> bool {
         let weak = [OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA];
         let has_signed = |authority: &X509Certificate<'_>| {

@@ -9,8 +9,8 @@ use x509_parser::oid_registry::{
 
 use super::authorities::parse;
 
-/// Hashes a server's certificate with the hash function of its signature, but at least SHA-256. Returns `None` if the
-/// signature names no hash function (Ed25519).
+/// Hashes a server's certificate with the hash function that its signature uses, or with SHA-256 if that function is
+/// weaker. Returns `None` if the signature names no hash function (Ed25519).
 pub fn server_end_point(certificate: &[u8]) -> Option<Vec<u8>> {
     let signed = parse(certificate).ok()?.signature_algorithm.algorithm;
     let is_one_of = |known: &[_]| known.contains(&signed);

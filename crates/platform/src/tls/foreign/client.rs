@@ -42,7 +42,8 @@ impl ClientCertificate {
         let key = PrivateKeyDer::from_pem_slice(key);
         let key = key.map_err(|_| NotPem { what: "a private key that needs no passphrase" })?;
         let key = provider().key_provider.load_private_key(key).map_err(|_| ClientCertificateError::Key)?;
-        // rustls compares key and certificate only for version 3 certificates.
+        // Check here that the key matches the certificate, because rustls does so only for X.509 version 3
+        // certificates.
         let certified = parse(&leaf).map_err(|_| NotPem { what: "a certificate" })?;
         if key.public_key().is_none_or(|public| public.as_ref() != certified.public_key().raw) {
             return Err(ClientCertificateError::OtherKey);
@@ -50,7 +51,7 @@ impl ClientCertificate {
         Ok(Self(Arc::new(CertifiedKey::new(chain, key))))
     }
 
-    /// The certificate in the form that a client configuration takes.
+    /// The certificate and its key as a resolver for a rustls `ClientConfig`.
     pub fn resolver(&self) -> Arc<dyn ResolvesClientCert> {
         Arc::new(SingleCertAndKey::from(CertifiedKey::clone(&self.0)))
     }

@@ -17,13 +17,13 @@ pub enum ServerRefused {
     /// A certificate in the chain has expired.
     #[error("the server's certificate expired on {on}")]
     Ended {
-        /// The last second of its validity.
+        /// The last second of the certificate's validity.
         on: WallTime,
     },
     /// A certificate in the chain is not yet valid.
     #[error("the server's certificate is not valid before {from}")]
     NotYet {
-        /// The first second of its validity.
+        /// The first second of the certificate's validity.
         from: WallTime,
     },
     /// No trusted authority has signed the certificate.
@@ -32,7 +32,7 @@ pub enum ServerRefused {
     /// The certificate is for another host.
     #[error("the server's certificate is for {named}, not for {called}")]
     OtherName {
-        /// The name in the URL.
+        /// The host name that the client connected to, from the server's URL.
         called: String,
         /// The names in the certificate.
         named: String,
@@ -64,7 +64,7 @@ impl ServerRefused {
             rustls::Error::InvalidCertificate(CertificateError::NotValidYetContext { not_before, .. }) => {
                 Self::NotYet { from: wall(not_before) }
             }
-            // An untrusted authority with the same name as a trusted one shows up as a bad signature.
+            // rustls reports a bad signature if the signer is an untrusted CA that has the same name as a trusted CA.
             rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
                 Self::UnknownAuthority
             }

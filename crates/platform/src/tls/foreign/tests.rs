@@ -12,7 +12,7 @@ use super::*;
 use crate::clock::SimClock;
 use crate::tls::tests::world::{Failure, NOW, run_handshake_with};
 
-/// A test authority that signs server certificates.
+/// A test certificate authority that signs server certificates.
 struct Acme {
     issuer: Issuer<'static, KeyPair>,
     pem: String,

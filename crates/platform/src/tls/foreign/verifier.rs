@@ -53,7 +53,8 @@ impl ServerCertVerifier for ServerVerifier {
         Ok(ServerCertVerified::assertion())
     }
 
-    /// The rustls function parses only version 3 certificates, so the key is extracted here.
+    /// Verifies a TLS 1.2 handshake signature. The equivalent rustls function parses only X.509 version 3 certificates,
+    /// so this method extracts the public key itself.
     fn verify_tls12_signature(
         &self,
         message: &[u8],
@@ -63,7 +64,8 @@ impl ServerCertVerifier for ServerVerifier {
         let certificate = parse(cert)?;
         let key = &certificate.public_key().subject_public_key.data;
         let mut fitting = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == dss.scheme);
-        // A TLS 1.2 scheme does not name the curve, so try each one. A key matches at most one.
+        // A TLS 1.2 signature scheme does not name the curve, so try the algorithm of each curve. The key matches at
+        // most one curve.
         let is_valid = fitting.any(|(_, algorithms)| {
             algorithms.iter().any(|algorithm| algorithm.verify_signature(key, message, dss.signature()).is_ok())
         });

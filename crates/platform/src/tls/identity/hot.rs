@@ -19,7 +19,7 @@ use crate::tls::spiffe::SpiffeId;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("the new certificate is for {found}, but this process is {own}")]
 pub struct ReplaceError {
-    /// The name in the certificate.
+    /// The SPIFFE id in the replacement certificate.
     pub found: Box<SpiffeId>,
     /// The id of this process.
     pub own: Box<SpiffeId>,
@@ -42,7 +42,7 @@ impl HotIdentity {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Uses another identity of the same name from the next handshake on.
+    /// Replaces the identity from the next handshake on. The new identity must have the same SPIFFE id.
     pub fn replace(&self, identity: Identity) -> Result<(), ReplaceError> {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         if current.id() != identity.id() {

@@ -137,7 +137,7 @@ fn an_issuer_cannot_sign_another_issuer() {
     let chain = vec![leaf, certificate, world.forger().certificate];
     refused(&world, &presented(chain.clone(), &key), &PeerRefused::ChainLength { found: 3 });
 
-    // webpki would also reject it, because of the path length in the real issuer's certificate.
+    // webpki would also reject this chain, because of the path length constraint in the real issuer's certificate.
     let mut roots = RootCertStore::empty();
     roots.add(world.root.certificate().clone()).unwrap();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
@@ -176,7 +176,8 @@ fn an_authority_without_an_issuers_name_is_refused() {
     let (certificate, key) = world.root_forger().sign(&[uri(&agent.to_string())], make_ca);
     let thief = Forger::new(&pem_of(&certificate), &key.serialize_pem());
     refused(&world, &thief.forge_chain(&[operator(&world)], plain), &PeerRefused::NotAnIssuer { id: agent });
-    // A leaf signed directly by the root presents the root as its issuer, and the root has no issuer id either.
+    // If the root signs a leaf directly, the root certificate takes the issuer's place in the chain. That chain is
+    // rejected, because the root certificate does not carry an issuer's SPIFFE id.
     let below = world.root_forger().forge_chain(&[operator(&world)], plain);
     for answer in world.verify_both_ways(&below, &world.expect(Role::Operator)) {
         let error = answer.unwrap_err();

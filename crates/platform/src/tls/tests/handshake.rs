@@ -16,7 +16,8 @@ fn refusal(error: &Error) -> &PeerRefused {
     PeerRefused::find(error).unwrap_or_else(|| panic!("another error: {error}"))
 }
 
-/// Two roots of one trust domain differ only in their keys, so the failure may be a bad signature.
+/// Whether `error` means that the chain leads to an untrusted root certificate. Two roots of one trust domain differ
+/// only in their keys, so the error may be a bad signature instead of an unknown issuer.
 fn is_of_another_root(error: &Error) -> bool {
     matches!(error, Error::InvalidCertificate(CertificateError::BadSignature | CertificateError::UnknownIssuer))
 }
@@ -114,7 +115,7 @@ fn a_peer_denied_by_id_or_serial_number_is_refused() {
         world.deny(&ids, &serials);
         let error = run_handshake(client.clone(), server.clone()).unwrap_err().by_server();
         assert_eq!(*refusal(&error), denied);
-        // The check that a server makes for open connections.
+        // A server uses this check to find denied peers on connections that are already open.
         assert!(peer.is_denied(&world.denied.current()));
     }
     world.deny(&[], &[]);

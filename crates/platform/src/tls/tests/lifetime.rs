@@ -19,8 +19,8 @@ fn after(time: WallTime, duration: Duration) -> WallTime {
     WallTime(time.0 + i64::try_from(duration.as_micros()).unwrap())
 }
 
-/// The result of a depot verifying, at `at`, an agent whose certificate was issued at [`NOW`]. The agent's clock stays
-/// at [`NOW`], so only the depot can reject the handshake.
+/// Has a depot, whose clock reads `at`, verify an agent's certificate that was issued at [`NOW`]. The agent's clock
+/// stays at [`NOW`], so only the depot can reject the handshake.
 fn verify_at_depot(at: WallTime, grace: bool) -> Result<(), Error> {
     verify_at_depot_with(at, |expect| if grace { expect.with_grace() } else { expect })
 }
@@ -61,7 +61,8 @@ fn the_grace_period_lasts_seven_days_and_applies_only_if_enabled() {
     assert_eq!(verify_at_depot(WallTime(NOW.0 - 301_000_000), true), Ok(()));
 }
 
-/// The result of a member verifying, at `at` by its own clock, a peer that connects for something other than a renewal.
+/// Has a member, whose clock reads `at`, verify a peer with `role`. The peer connects for something other than a
+/// certificate renewal.
 fn verify_at_member(at: WallTime, role: Role) -> Result<(), Error> {
     let world = World::new();
     let client = world.client(world.identity(role, 1), world.expect(Role::Coordinator));

@@ -132,7 +132,8 @@ fn a_leaf_contains_only_what_was_authorised() {
     assert!(usage.client_auth && usage.server_auth && !usage.any && !usage.code_signing);
     assert_eq!(parsed.subject().iter().count(), 0);
     assert_eq!(parsed.key_usage().unwrap().unwrap().value.flags, 1);
-    // 128 bits, the first of them zero, so that the number is positive and has no shorter form.
+    // The serial number has 128 bits. The top bit is zero, so the number is positive. The first byte is not zero, so
+    // there is no shorter encoding.
     assert_eq!(parsed.raw_serial().len(), 16);
     assert!(parsed.raw_serial()[0] & 0x80 == 0 && parsed.raw_serial()[0] != 0);
     assert_ne!(facts.serial, server.certificate().serial);

@@ -77,7 +77,7 @@ fn neither_a_token_nor_its_record_prints_the_secret() {
     let expires = WallTime(NOW.0 + i64::try_from(Duration::from_mins(1).as_micros()).unwrap());
     let binding = TokenBinding { role: Role::Agent, region: "eu".parse().unwrap(), host: None, expires };
     let (token, record) = JoinToken::mint(binding, b"root", NOW, &SimEntropy::from_seed(1)).unwrap();
-    // The id before the secret is public.
+    // Skip the token id, which precedes the secret in the text and is public.
     let text = token.to_text();
     let (_, digits) = text.split_at("srjoin1.".len() + 16);
     for holder in [&token as &dyn Debug, &record] {

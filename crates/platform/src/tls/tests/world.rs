@@ -127,12 +127,12 @@ impl World {
         [as_client, as_server]
     }
 
-    /// A forger with the issuer's key.
+    /// A `Forger` that signs arbitrary certificates with the real issuer's key.
     pub(in crate::tls) fn forger(&self) -> Forger {
         Forger::new(&self.issuer.certificate_pem(), &self.issuer.key_pem())
     }
 
-    /// A forger with the root's key.
+    /// A `Forger` that signs arbitrary certificates with the real root authority's key.
     pub(in crate::tls) fn root_forger(&self) -> Forger {
         Forger::new(&self.root.certificate_pem(), &self.root.key_pem())
     }

@@ -96,9 +96,9 @@ pub struct JoinClaim {
 pub struct TokenRecord {
     /// The token's id.
     pub id: TokenId,
-    /// The SHA-256 of its secret.
+    /// The SHA-256 of the token's secret.
     pub secret_hash: [u8; 32],
-    /// The restrictions on its use.
+    /// The restrictions on the token's use.
     pub binding: TokenBinding,
 }
 

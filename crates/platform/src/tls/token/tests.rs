@@ -90,7 +90,7 @@ fn a_token_is_valid_only_within_its_binding() {
     assert_eq!(check(&other_region, NOW), Err(JoinRefused::OtherRegion));
     let other_host = JoinClaim { host: "cmdb-2".parse().unwrap(), ..claim() };
     assert_eq!(check(&other_host, NOW), Err(JoinRefused::OtherHost));
-    // Without the secret, none of these reasons is disclosed.
+    // With a wrong secret, the error does not reveal that the claim also violates the token's restrictions.
     assert_eq!(record.check(&[0; 32], &other_role, NOW), Err(JoinRefused::WrongSecret));
 }
 

@@ -17,7 +17,8 @@ use crate::tls::name::{NameError, RootCertificate, is_signed_by};
 use crate::tls::pem::{self, NotPem};
 use crate::tls::spiffe::TrustDomain;
 
-/// The maximum number of roots of a trust domain: the old one, the new one, and two spare.
+/// The maximum number of root certificates of a trust domain: the old and the new root during a rotation, and two
+/// spare.
 pub const ROOTS_MAX: usize = 4;
 
 /// Why a bundle can't be built or found.
@@ -29,7 +30,7 @@ pub enum BundleError {
     /// There are more than [`ROOTS_MAX`] roots.
     #[error("a trust domain has at most {ROOTS_MAX} roots, and {found} were given")]
     TooMany {
-        /// Roots found.
+        /// The number of root certificates that were given.
         found: usize,
     },
     /// A root can't be read.
@@ -50,7 +51,7 @@ pub enum BundleError {
     Mixed {
         /// The trust domain of the first root.
         first: TrustDomain,
-        /// The trust domain that differs from it.
+        /// The trust domain of a later root certificate, which differs from `first`.
         other: TrustDomain,
     },
     /// No roots are known for the requested trust domain.
@@ -95,7 +96,7 @@ impl TrustBundle {
         Ok(Self { trust_domain, certificates, roots: Arc::new(store) })
     }
 
-    /// Reads a file of roots.
+    /// Parses a PEM file of root certificates.
     pub fn from_pem(roots_pem: &str) -> Result<Self, BundleError> {
         Self::new(&pem::read_certificates(roots_pem)?)
     }
@@ -115,13 +116,14 @@ impl TrustBundle {
         &self.trust_domain
     }
 
-    /// When the last of the roots expires.
+    /// The latest expiry time among the bundle's root certificates.
     pub fn not_after(&self) -> WallTime {
         self.parsed().map(|root| root.validity.not_after()).max().unwrap_or(WallTime(0))
     }
 
-    /// Adds a renewed certificate of one of the roots, replacing earlier renewals. Returns `None` if the certificate
-    /// belongs to another root. The first certificate stays first, because join tokens pin it.
+    /// Returns this bundle with a renewed root certificate, which replaces earlier renewals of the same root. Returns
+    /// `None` if the certificate's root is not in the bundle. The bundle's first certificate stays first, because join
+    /// tokens pin it.
     pub fn with_renewed(&self, certificate_pem: &str) -> Option<Self> {
         let renewed = pem::read_certificate(certificate_pem).ok().filter(|der| self.has_signed(der))?;
         let key = RootCertificate::read(&renewed).ok()?.public;

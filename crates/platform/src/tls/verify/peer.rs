@@ -35,15 +35,17 @@ pub struct Expect {
 /// When a certificate must be valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValidityRule {
-    /// Now.
+    /// The certificate must be valid now.
     Now,
-    /// Now. A coordinator member's certificate is also accepted if it is not yet valid, or expired at most
-    /// [`RENEWAL_GRACE`] ago. Issuing a certificate needs a quorum, so members that were all down for a day must
-    /// connect before any of them can renew.
+    /// The certificate must be valid now, unless the peer is a coordinator member. A member's certificate is also
+    /// accepted if it is not yet valid, or expired at most [`RENEWAL_GRACE`] ago. Issuing a certificate needs a quorum,
+    /// so members that were all down for a day must connect with expired certificates before any of them can renew.
     NowOrAsMember,
-    /// Now, in the future, or at most [`RENEWAL_GRACE`] ago. Only for the renewal service.
+    /// The certificate may be valid now, not yet valid, or expired for at most [`RENEWAL_GRACE`]. Only for the renewal
+    /// service.
     InGrace,
-    /// At any time. For time queries, and for services that check the dates themselves or renew what has expired.
+    /// The certificate's dates are ignored. For time queries, and for services that check the dates themselves or renew
+    /// expired certificates.
     Ever,
 }
 
@@ -91,7 +93,7 @@ pub enum PeerRefused {
     /// The peer did not present exactly a leaf and its issuer's certificate.
     #[error("the peer presented {found} certificates instead of two")]
     ChainLength {
-        /// Certificates found.
+        /// The number of certificates that the peer presented.
         found: usize,
     },
     /// A certificate can't be parsed, or has no valid name.
@@ -101,13 +103,13 @@ pub enum PeerRefused {
         #[source]
         source: NameError,
     },
-    /// The leaf's parent certificate is not an issuer's.
+    /// The certificate that signed the peer's certificate does not have the issuer role.
     #[error("{id} signed the peer's certificate, but is not an issuer")]
     NotAnIssuer {
         /// The name of the signer.
         id: SpiffeId,
     },
-    /// The leaf or its issuer belongs to another trust domain.
+    /// The peer or its issuer belongs to another trust domain.
     #[error("the peer belongs to {found}, and {expected} was expected")]
     OtherTrustDomain {
         /// The trust domain found.
@@ -138,7 +140,7 @@ pub enum PeerRefused {
 }
 
 impl PeerRefused {
-    /// Extracts the reason from a rustls error, for logging.
+    /// Extracts the reason for rejecting a peer from a rustls error, for logging.
     pub fn find(error: &rustls::Error) -> Option<&Self> {
         match error {
             rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(inner))) => inner.downcast_ref(),
@@ -160,9 +162,9 @@ pub struct PeerIdentity {
     pub id: SpiffeId,
     /// The serial number of the peer's certificate.
     pub serial: Serial,
-    /// The validity of the peer's certificate. The server must close a connection that outlives it.
+    /// The validity period of the peer's certificate. The server must close a connection that outlives this period.
     pub validity: Validity,
-    /// The issuer that signed it.
+    /// The issuer that signed the peer's certificate.
     pub issuer: SpiffeId,
     /// The serial number of the issuer's certificate.
     pub issuer_serial: Serial,
@@ -172,7 +174,8 @@ impl PeerIdentity {
     /// The identity of a caller inside this process, which uses no network connection and so has no certificate. Never
     /// construct it from external input.
     pub fn of_this_process(id: SpiffeId) -> Self {
-        // A serial number that is not 16 bytes long would count as denied.
+        // Use a 16-byte placeholder, because a serial number of any other length would be treated as being on the
+        // deny-list.
         let serial = Serial::from_bytes(&[0xff; 16]).unwrap_or_default();
         Self { issuer: id.clone(), id, serial: serial.clone(), validity: Validity::ALWAYS, issuer_serial: serial }
     }
@@ -212,8 +215,9 @@ impl PeerIdentity {
         self.validity.since_end(now).is_some_and(|past| past > time)
     }
 
-    /// Whether an open connection has outlived its peer's certificate at `now`. Members keep their connections during
-    /// the grace period, because new ones would be accepted too.
+    /// Whether an open connection must be closed at `now` because the peer's certificate has expired. A coordinator
+    /// member's connection stays open during the grace period, because the member could reconnect with the expired
+    /// certificate anyway.
     pub fn is_over(&self, now: WallTime) -> bool {
         self.is_over_with(RENEWAL_GRACE, now)
     }

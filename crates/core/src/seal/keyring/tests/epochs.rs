@@ -7,7 +7,8 @@ fn services() -> [TestService; 4] {
     [("own", 1), ("safe", 2), ("first", 3), ("second", 4)].map(|(id, byte)| TestService::new(id, byte))
 }
 
-/// An unsigned keyring of all services, and its certified successor.
+/// Returns an unsigned keyring that each of `services` can unwrap, and the same keyring after it was certified and
+/// signed.
 fn certified(profile: CipherSuite, services: &[TestService; 4]) -> (Keyring, Keyring) {
     let (unsigned, entropy) = (keyring(profile, &services.each_ref()), Seeded::new(2));
     let list = unsigned.export_recipients(&services.each_ref().map(|it| it as &dyn KeyService), &entropy).unwrap();
