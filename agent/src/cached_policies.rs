@@ -1,4 +1,6 @@
-//! The agent's cache of its sources' backup policies, from which it schedules runs while there is no coordinator.
+//! Caches the backup policies of the agent's sources, so that the agent can schedule runs without a coordinator.
+//!
+//! How the cache is filled and used:
 //!
 //! ```text
 //! coordinator ──policies──► cache ◄── starts and ends of runs
@@ -6,9 +8,9 @@
 //!                             └──► core::schedule::plan ──► the runs that the leader would start, for this host only
 //! ```
 //!
-//! The policies and the last runs form one small document; this module has no clock and no file. It plans by the same
-//! rules as the leader, only from older data. The agent counts elapsed time itself ([`TimeBase`]), because only the
-//! coordinator has cluster time.
+//! The cache is one small document with the policies and the last runs. This module reads no clock and no file. It
+//! plans runs by the same rules as the leader, but from older data. Only the coordinator has cluster time, so the agent
+//! counts elapsed time itself ([`TimeBase`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,14 +1,12 @@
 //! The agent daemon: its directory, its enrolment, and its lifecycle from start to shutdown.
 //!
-//! ```text
-//! enrol: token ─► certificate ─► run: spool, checkpoints ─► READY ─► orders from the leader … ─► signal ─► stop
-//!                                      │                           │ run
-//!                                      │                           ▼
-//!                                      └──── uploader ◄── spool ◄─ backup     one uploader per source
-//! ```
+//! 1. At enrolment, the agent exchanges a join token for a certificate.
+//! 2. At each start, it opens the spool and the source checkpoints, and then reports that it is ready.
+//! 3. It performs the runs that the leader orders, until a signal stops it. Each run writes a backup to the spool. One
+//!    uploader per source sends the spooled data to the depots.
 //!
-//! The agent only dials out; its one listener is the optional health endpoint. Uploads from the spool continue when the
-//! order stream fails, and snapshots are still taken when the network is down.
+//! The agent makes only outgoing connections, except that it may listen for health checks. Uploads continue when the
+//! stream that carries the leader's orders fails. Snapshots are still taken when the network is down.
 
 mod offline;
 mod arguments;

@@ -44,7 +44,7 @@ pub struct EmbeddedUpload {
     /// The spool.
     pub spool: SourceSpool,
     /// The uploader that sends the contents of `spool` to the depot.
-    pub uploader: Uploader<SourceClient>,
+    pub courier: Uploader<SourceClient>,
     /// A multi-threaded runtime, on which the upload runs.
     pub runtime: Handle,
 }
@@ -52,7 +52,7 @@ pub struct EmbeddedUpload {
 impl EmbeddedUpload {
     /// Delivers the snapshots that wait in the spool.
     pub fn deliver(self) -> Result<(), EmbeddedError> {
-        self.runtime.block_on(self.uploader.deliver_all()).map_err(|(code, why)| EmbeddedError::Upload { code, why })
+        self.runtime.block_on(self.courier.deliver_all()).map_err(|(code, why)| EmbeddedError::Upload { code, why })
     }
 
     /// Calls `take`, which writes a snapshot to the spool, and uploads meanwhile. Returns when the snapshot is delivered.
@@ -62,7 +62,7 @@ impl EmbeddedUpload {
         progress: &Arc<Progress>,
         take: impl FnOnce() -> Result<BackupOutcome, JobError>,
     ) -> Result<BackupOutcome, EmbeddedError> {
-        let Self { spool, uploader, runtime } = self;
+        let Self { spool, courier: uploader, runtime } = self;
         spool.set_run(Some(ActiveRun { run: Some(run) }));
         let uploading = runtime.spawn(upload(uploader, spool.clone(), Arc::clone(progress)));
         let taken = take();
@@ -72,8 +72,8 @@ impl EmbeddedUpload {
         if taken.is_err() {
             spool.remove_strays();
         }
-        let uploaded = runtime.block_on(uploading).map_err(|_| JobError::Died)?;
-        match (taken, uploaded) {
+        let result = runtime.block_on(uploading).map_err(|_| JobError::Died)?;
+        match (taken, result) {
             (Ok(outcome), Ok(())) => Ok(outcome),
             (Ok(_), Err((code, why))) => Err(EmbeddedError::Upload { code, why }),
             (Err(_), Err((code, why))) if was_stopped && code != Code::Interrupted => {
@@ -95,13 +95,13 @@ async fn upload(
             pause(STOP_CHECK_INTERVAL).await;
         }
     };
-    let uploaded = tokio::select! {
-        uploaded = uploader.deliver_all() => uploaded,
+    let result = tokio::select! {
+        result = uploader.deliver_all() => result,
         () = interrupted => Err((Code::Interrupted, "the upload was interrupted".to_owned())),
     };
-    if uploaded.is_err() {
+    if result.is_err() {
         progress.stop.store(true, Ordering::Relaxed);
         spool.note_stalled();
     }
-    uploaded
+    result
 }

@@ -1,7 +1,8 @@
 //! The agent's client for coordinator requests about its sources.
 //!
-//! Each request that changes the coordinator's state takes effect once, because each source sends such requests one at
-//! a time through its own session. Responses are validated before use.
+//! A request that changes the coordinator's state must take effect only once, even if it is retried. Each source
+//! therefore has its own *session*: a series of numbered requests, sent one at a time, in which the coordinator can
+//! recognise a retry. Responses are validated before use.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,13 +1,17 @@
 //! Hooks: an operator's programs that run around a snapshot.
 //!
+//! This module decides when each hook runs. The `freeze` hook pauses an application while the agent opens a consistent
+//! view of its database, and `thaw` resumes the application. A marker file records each freeze, which guarantees the
+//! thaw even after a crash. The order of the hooks and the backup's own steps:
+//!
 //! ```text
 //! before ─► freeze ─► open the view ─► thaw ─► read the rows … ─► after, or failure ─► finally
 //!             │                         ▲
 //!             └─ marker written first ──┴─ always runs, in this process or the next
 //! ```
 //!
-//! This module decides when each hook runs, and guarantees that a frozen application is thawed. A hook is a program and
-//! its arguments; no shell is involved. Each hook receives a JSON description of the event on its standard input.
+//! A hook is a program and its arguments; no shell is involved. Each hook receives a JSON description of the event on
+//! its standard input.
 
 mod freeze;
 mod program;

@@ -1,13 +1,15 @@
 //! The agent: runs next to a source, takes its snapshots, and uploads them to depots.
 //!
+//! The path of a snapshot, from the coordinator's order to its commit at the coordinator:
+//!
 //! ```text
 //! orders ─► backup ─► spool ─► uploader ─► depots
 //!    ▲                             │
 //!    └──────── coordinator ◄── commit
 //! ```
 //!
-//! The backup engine is `strongroom-backup`. An agent encrypts all data that leaves its host, and can neither decrypt
-//! nor delete it.
+//! The backup engine is `strongroom-backup`. An agent encrypts all data that leaves its host. It can neither decrypt
+//! nor delete what it has uploaded.
 
 pub mod hooks;
 pub mod shipper;

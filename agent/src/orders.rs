@@ -1,4 +1,7 @@
-//! Run orders from the coordinator: which runs this agent has accepted, and their results.
+//! Receives the leader's orders to start or cancel runs, and reports each run's result to the leader.
+//!
+//! `Follower` (in `order_stream`) keeps a stream open to the leader, and is the only part that uses a socket.
+//! [`RunTable`], a pure state machine, decides what to do. [`Runner`] performs the runs. The messages between them:
 //!
 //! ```text
 //! leader ──StartRun, CallOffRun, EndNoted──► Follower ──events──► RunTable ──effects──► Runner starts, stops
@@ -8,12 +11,10 @@
 //!
 //! There are three guarantees:
 //!
-//! - A run starts at most once, even if either side restarts. It is saved before it starts, and the next process
-//!   reports an unfinished run as lost.
-//! - A result is sent on every stream until the leader has acknowledged it.
+//! - A run starts at most once, even if the agent or the leader restarts. The agent saves each run before starting it.
+//!   After a restart, the agent reports unfinished runs as lost.
+//! - A result is sent again after every reconnection, until the leader has acknowledged it (`EndNoted`).
 //! - Nothing waits for the network: runs continue while there is no leader.
-//!
-//! [`Runner`] performs the runs. [`RunTable`] is a pure state machine; only `order_stream` uses a socket.
 
 mod run_table;
 mod order_stream;

@@ -1,12 +1,13 @@
-//! Takes a snapshot in sync with the other sources of a recovery set.
+//! Synchronises the snapshots of a *recovery set*: a group of sources that are captured together.
+//!
+//! Each source goes through these steps. The upper-case steps are barriers, at which it waits for the other sources:
 //!
 //! ```text
 //! before hook ─► READY ─► freeze hook ─► FROZEN ─► open the view ─► OPENED ─► thaw hook
 //! ```
 //!
-//! At each upper-case step each source waits for the other sources, so every consistent view is established while every
-//! application is frozen. A wait that times out does not fail the backup: the set's reported time window shows how far
-//! apart the snapshots were taken.
+//! Every source thus opens its consistent view while all the applications are frozen. A timeout at a barrier does not
+//! fail the backup. The time window reported for the set shows how far apart the snapshots were taken.
 
 mod cluster;
 mod local;

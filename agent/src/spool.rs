@@ -1,16 +1,20 @@
-//! The spool: local packs and manifests that have not yet reached all their depots.
+//! The spool: keeps packs and manifests on the agent's disk until they have reached all their depots.
 //!
-//! ```text
-//! backup ─► pack synced … ─► manifest synced = the snapshot exists locally
-//!               │ every depot has it                 │ every depot has it, and it is committed
-//!               └─► evicted if space is needed       └─► its packs are removed; the newest manifest stays
+//! 1. A backup syncs its packs to disk, and then its manifest. From then on, the snapshot exists locally.
+//! 2. Once every depot has a pack, that pack may be evicted if space is needed.
+//! 3. Once the snapshot is committed and every depot has its manifest, the snapshot is *delivered* and its packs are
+//!    removed. The newest manifest stays.
 //!
-//! spool/<source>/packs/<pack>.pack · manifests/<sequence number>.manifest · comparisons/ · journal/ · delivered
-//! ```
+//! The directory `spool/<source>/` contains:
 //!
-//! One size limit covers all these files. While the spool is full and depots still accept packs, a writer waits, so a
-//! source may be larger than the spool. If no space is freed for a while, the backup fails and the spooled data stays.
-//! After a crash, packs that no manifest lists are removed, because their backup never finished.
+//! - `packs/<pack>.pack` and `manifests/<sequence number>.manifest`;
+//! - `comparisons/`: reports on how each snapshot compares with the previous one;
+//! - `journal/`: journal segments;
+//! - `delivered`: the sequence number of the last delivered snapshot.
+//!
+//! One size limit covers all these files. When the spool is full, a backup waits for uploads to free space, so a source
+//! may be larger than the spool. If no space is freed for a while, the backup fails and the spooled data stays. After a
+//! crash, packs that no manifest lists are removed, because their backup never finished.
 
 mod comparisons;
 mod offline;

@@ -1,15 +1,17 @@
 //! The uploader of one source: sends spooled snapshots to their depots, and commits them at the coordinator.
 //!
-//! ```text
-//! spool ── packs ──► Shipping, one per depot ══ connections ══► depots
-//!   │                       │ receipts
-//!   └── manifests ──► Delivery ── commit ──► coordinator ──► manifests to the depots ──► removed from the spool
-//! ```
+//! The `delivery` module decides the order of the steps:
 //!
-//! One upload is open at a time. It starts with a backup's first pack, so packs are sent while the source is still
-//! being read. Failures are retried indefinitely. Data that no depot has is never dropped, and data that an unavailable
-//! depot lacks is dropped only when the spool needs space. `delivery` decides the order of the steps. A depot's receipt
-//! counts only after its signature is verified.
+//! 1. One `Shipping` per depot sends the packs over its connections. The depot returns receipts, which count only after
+//!    their signatures are verified.
+//! 2. The snapshot is committed at the coordinator.
+//! 3. The manifest is sent to the depots, and the snapshot is removed from the spool.
+//!
+//! Only one upload is in progress at a time. It starts with a backup's first pack, so packs are sent while the source
+//! is still being read. Failures are retried indefinitely.
+//!
+//! Data is never dropped from the spool before at least one depot has it. Data that an unavailable depot still lacks is
+//! dropped only when the spool needs space.
 
 mod spool_reader;
 mod commit;
@@ -152,7 +154,7 @@ pub struct Uploader<O> {
     spool: SourceSpool,
     keyring: Arc<Vec<u8>>,
     folder: Option<AgentFolder>,
-    office: O,
+    coordinator: O,
     reach: Arc<dyn DepotConnector>,
     clock: Arc<dyn Clock>,
     pace: Option<Arc<RateLimiter>>,
@@ -174,7 +176,7 @@ impl<O: CoordinatorClient> Uploader<O> {
     pub fn new(
         spool: SourceSpool,
         keyring: Vec<u8>,
-        office: O,
+        coordinator: O,
         (reach, clock): (Arc<dyn DepotConnector>, Arc<dyn Clock>),
     ) -> Self {
         let standing = UploadStatus { committed: spool.delivered(), kept: spool.delivered(), ..Standing::default() };
@@ -182,7 +184,7 @@ impl<O: CoordinatorClient> Uploader<O> {
             spool,
             keyring: Arc::new(keyring),
             folder: None,
-            office,
+            coordinator,
             reach,
             clock,
             pace: None,
@@ -277,7 +279,7 @@ impl<O: CoordinatorClient> Uploader<O> {
             return Err(UploadError::NoDepot);
         }
         let run = self.spool.run().and_then(|it| it.run);
-        let upload = self.office.open_upload(run).await?;
+        let upload = self.coordinator.open_upload(run).await?;
         let (source, run) = (self.source(), run.map(tracing::field::display));
         let span = tracing::info_span!("upload", run, upload = %upload.upload, %source);
         self.run_upload(upload, route, changes).instrument(span).await
@@ -285,11 +287,11 @@ impl<O: CoordinatorClient> Uploader<O> {
 
     /// Asks the coordinator which depots to upload to, and records whether the next snapshot must be a full snapshot.
     async fn route(&mut self) -> Result<Route, UploadError> {
-        let route = self.office.route(self.spool.delivered()).await;
+        let route = self.coordinator.route(self.spool.delivered()).await;
         let mut route = route.map_err(|error| {
             if error.is_refusal("not-yours") { UploadError::NotAssigned(error) } else { error.into() }
         })?;
-        residency::check_route(&self.policies, &mut self.office, self.spool.source(), &mut route).await?;
+        residency::check_route(&self.policies, &mut self.coordinator, self.spool.source(), &mut route).await?;
         let is_needed = route.lacks_base() && !self.spool.has_full_snapshot();
         self.standing.send_if_modified(|it| std::mem::replace(&mut it.needs_full_snapshot, is_needed) != is_needed);
         Ok(route)
@@ -356,7 +358,7 @@ impl<O: CoordinatorClient> Uploader<O> {
         let ending = async { while lanes.tasks.join_next().await.is_some() {} };
         drop(tokio::time::timeout(CLOSE_TIMEOUT, ending).await);
         // Ignore a failure to close the upload: opening the next upload invalidates this upload anyway.
-        drop(self.office.close_upload(upload).await);
+        drop(self.coordinator.close_upload(upload).await);
         Ok(())
     }
 
@@ -572,7 +574,7 @@ impl<O: CoordinatorClient> Uploader<O> {
                         "a depot signed a receipt for data that it was not sent: the receipt is ignored"
                     );
                     round.delivery.mark_unavailable(depot);
-                    self.office
+                    self.coordinator
                         .report(Incident::of_depot(IncidentKind::FalseReceipt, depot, self.spool.source()))
                         .await;
                 }

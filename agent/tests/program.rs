@@ -1,7 +1,7 @@
-//! The `strongroom-agent` program.
+//! Tests the `strongroom-agent` program.
 //!
-//! Cargo builds a package's programs for `cargo test` only if the package has an integration test. The compatibility tests
-//! of the `strongroom` package run this program too.
+//! This file also makes `cargo test` build the program: Cargo does that only for a package with an integration test.
+//! The compatibility tests of the `strongroom` package rely on that, because they run the program too.
 
 use std::process::Command;
 

@@ -1,9 +1,13 @@
 //! Simulations and fault tests that span several packages.
 //!
-//! This package is at the top of the dependency graph, so it may use any other. Its library simulates coordinator
-//! clusters ([`world`]) and agents with their depots ([`sites`]) from one seed, checks client histories for
-//! linearizability ([`oracle`]), checks [`invariants`] throughout a run, and runs clusters of real processes
-//! ([`processes`]). Its `tidy` test enforces the project's source tree conventions.
+//! - [`world`] simulates a coordinator cluster from one random seed.
+//! - [`sites`] does the same for agents and their depots.
+//! - [`oracle`] checks that the clients' recorded operations are linearizable.
+//! - [`invariants`] has the conditions that are checked throughout a simulation.
+//! - [`processes`] runs clusters of real processes.
+//! - The `tidy` test enforces the project's source tree conventions.
+//!
+//! This package is at the top of the dependency graph, so it may use any other.
 
 pub mod random;
 mod installation;

@@ -1,23 +1,25 @@
-//! Checks client histories for linearizability.
+//! Checks that concurrent clients received only responses that a correct system could have given.
 //!
-//! Contains the operation histories, the sequential specifications of the objects, and the search for an order that
-//! explains the responses. It uses no clock and no randomness: equal histories give equal results after the same number
-//! of steps on every machine. Nothing is persisted, so there is no crash recovery.
-//!
-//! ```text
-//! clients ──► Recorder ──finish──► History ──┐
-//!              invoke, answered, lost        │    one partition    ┌─► Linearizable
-//!                                            ├─► check ──► search ─┼─► Violation ──► shrink ──► timeline
-//! register, counter, list, claim ──► Spec ───┘       per key       └─► Unknown: out of steps
-//! ```
+//! A *history* records the invocation and the response of each client operation. A *specification* (`Spec`) defines how
+//! an object, such as a register, counter, list or claim, responds to one operation at a time.
 //!
 //! **A history is linearizable** if each operation took effect at one instant between its invocation and its response,
-//! and the responses match those of a single sequential object (Herlihy and Wing, "Linearizability: a correctness
-//! condition for concurrent objects", 1990).
+//! and the responses match the specification (Herlihy and Wing, "Linearizability: a correctness condition for
+//! concurrent objects", 1990).
 //!
-//! **The outcome of a lost operation is unknown, not failed.** Its client crashed or timed out, so it may take effect
-//! at any time after its invocation, or never. Treating it as failed would reject correct systems; treating it as
-//! completed would accept incorrect ones.
+//! Clients build a `History` with a `Recorder`. The checker splits the history by *key*, which identifies one object.
+//! For each key, it searches for an order of the operations that explains the responses. The result is one of:
+//!
+//! - `Linearizable`: such an order exists for every key.
+//! - `Violation`: some key has no such order. Its operations are reduced to a small example, shown as a timeline.
+//! - `Unknown`: the search reached its limit on the number of steps.
+//!
+//! An operation is *lost* if its client crashed or timed out. **Its outcome is unknown, not failed:** it may take
+//! effect at any time after its invocation, or never. Treating it as failed would reject correct systems; treating it
+//! as completed would accept incorrect ones.
+//!
+//! The checker uses no clock and no randomness: equal histories give equal results after the same number of steps on
+//! every machine. Nothing is persisted, so there is no crash recovery.
 
 mod history;
 pub mod spec;

@@ -1,8 +1,12 @@
-//! Runs a cluster as local processes, with the real binary, files and sockets.
+//! Runs a coordinator cluster as local processes, to test the real binary, files and sockets under faults.
 //!
-//! The harness provides TCP proxies (links) between members and from clients to members, which can be cut; processes
-//! that can be killed, paused or given a wrong clock; clients that record a history; and fault plans generated from a
-//! seed. The seed reproduces the plan but not the processes' behaviour, because they run in real time.
+//! - Member processes can be killed, paused or given a wrong clock.
+//! - Every connection to a member goes through a *link*: a TCP proxy that a test can cut.
+//! - Clients record their operations in a *history*, which the `oracle` module checks for linearizability.
+//! - A *fault plan* is a sequence of faults generated from a seed. The seed reproduces the plan but not the processes'
+//!   behaviour, because they run in real time.
+//!
+//! The connections in a cluster of two members:
 //!
 //! ```text
 //! member 1 ──► link 1→2 ──► member 2 ◄── link ◄── clients ──► history ──► oracle

@@ -1,5 +1,6 @@
-//! Simulates an agent and depots in virtual time, with their real uploader, spool, servers and stores on simulated
-//! disks and links.
+//! Simulates an agent and its depots, to check that snapshots reach the depots despite faults.
+//!
+//! The uploader, spool, servers and stores are the real code. Disks, network links and time are simulated. Data flow:
 //!
 //! ```text
 //!   snapshots ──► agent: spool ─ uploader ══ links ══► depots: server ─ store ◄── replication ──► other depots
@@ -7,11 +8,13 @@
 //!                             └──► stub coordinator ◄─────┘
 //! ```
 //!
-//! A run has a fault phase, followed by a healing phase in which every snapshot must reach its depots before a
-//! deadline. Everything runs on one thread and one runtime, whose clock skips ahead to the next timer, so a seed always
-//! gives the same run. A stub runs the coordinator's state machine without Raft. The stub may respond, be unavailable,
-//! or apply a command and lose the response. [`crate::world`] tests the cluster itself under faults, and [`regions`]
-//! runs members, agents and depots together.
+//! A simulation first injects faults. In the *healing phase* that follows, every snapshot must reach its depots before
+//! a deadline. Everything runs on one thread and one async runtime, whose clock skips ahead to the next timer. A random
+//! seed therefore always gives the same events.
+//!
+//! The stub coordinator runs the real state machine without Raft. It may respond, be unavailable, or apply a command
+//! and lose the response. [`crate::world`] tests the coordinator cluster itself under faults, and [`regions`] runs
+//! members, agents and depots together.
 
 mod agent;
 mod depot;

@@ -1,14 +1,14 @@
 //! Simulates a coordinator cluster in virtual time, with simulated disks, a lossy network, clients and an operator.
 //!
-//! One event queue on one thread orders everything, so a run depends only on its seed. The members are the real
-//! implementation, including log, state machine and state store. A run has a safety phase, in which faults are
-//! injected, and a healing phase, in which the cluster must recover before a deadline.
+//! Each member runs on a simulated machine, its *host*. The members are the real implementation, including Raft log,
+//! state machine and state store. A simulation injects faults during its *safety phase*. In the *healing phase* that
+//! follows, the cluster must recover before a deadline.
 //!
-//! ```text
-//!   queue ──► tick, delivery, restart, client, fault ──► host ──► member's event loop ──► effects ──► queue
-//!                                                                        │
-//!                                                         invariants after each iteration
-//! ```
+//! One event queue on one thread orders everything, so a simulation depends only on its random seed. It repeats:
+//!
+//! 1. Take the next event from the queue: a timer tick, a message delivery, a restart, a client action or a fault.
+//! 2. Pass the event to its host, which runs the member's event loop. Check the invariants after each iteration.
+//! 3. Queue the member's *effects*, such as the messages that it sends, as new events.
 
 mod clients;
 mod effects;

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use strongroom_model::failure::Attempt as _;
 use strongroom_operations::Client;
 
-use crate::{jobs, login, sessions, settings, ticks};
+use crate::{jobs, sessions, settings, ticks};
 
 /// What all requests share.
 pub(crate) struct Console {

@@ -1,11 +1,14 @@
 //! Measures a member's time from start to first response, and its peak memory, with a catalogue of a million snapshots.
 //!
-//! `cargo bench -p strongroom-coordinator --bench restart` bootstraps a cluster, commits the snapshots in batches
-//! through the state machine as a cluster would, and forces a new single-member cluster from that state. The member
-//! then runs as a separate process, and is killed and restarted. The time is measured from the start of the process
-//! until an operator's request for the cluster's counts is answered. The memory is the kernel's high-water mark of the
-//! process's resident set. `-- --snapshots N` and `-- --rounds N` change the size, and `-- --json FILE` writes the
-//! results.
+//! 1. Bootstraps a cluster, and commits the snapshots in batches through the state machine, as a cluster would.
+//! 2. Forces a new single-member cluster from the resulting state.
+//! 3. Runs that member as a separate process, kills it and restarts it.
+//!
+//! The time runs from the start of the process until the member answers an operator's request for the cluster's counts.
+//! The memory is the peak resident set size, as the kernel reports it.
+//!
+//! Run `cargo bench -p strongroom-coordinator --bench restart`. `-- --snapshots N` and `-- --rounds N` set the numbers
+//! of snapshots and rounds, and `-- --json FILE` writes the results.
 
 #![expect(
     clippy::expect_used,

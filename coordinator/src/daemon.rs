@@ -1,23 +1,25 @@
-//! The coordinator daemon: a member's directory, its creation, and its lifecycle from start to stop.
+//! The coordinator daemon: creates a member's directory, and defines the order of the member's startup and shutdown.
 //!
-//! Defines the order of startup and shutdown: what is read before the member opens, when readiness is reported, and
-//! what is handed over to other members before the process exits. All persistent data is in the directory:
+//! There are four ways to create the directory:
 //!
-//! ```text
-//! DIR/config.toml     names and addresses; written last, so a directory without it is incomplete
-//! DIR/data/           the member's state, log and identity
-//! DIR/identity/       root.pem · identity.pem (certificates and key) · issuer.pem (issuer certificate and key)
-//! DIR/operator/       the first operator's identity, created by `init`; may be moved elsewhere
-//! DIR/root/           the root key, created by `init`; should be moved offline
-//! ```
+//! - `init` writes the files of a new cluster, bootstraps it, and registers its first member and operator.
+//! - `join` exchanges a join token for a certificate and a member id in an existing cluster.
+//! - `recover` forces a new cluster, with a new cluster epoch, from the state of an old one.
+//! - `adopt` converts a room's in-process member into a daemon.
 //!
-//! ```text
-//! init ──► files, cluster, registration ──┐
-//!                                         ├──► run: open ─► listen ─► READY ─┬─ signal ─► hand over ─► stop
-//! join ──► token ─► certificate, id  ─────┤                                  └─ error ──► exit code
-//! recover ──► old state, new epoch ───────┤
-//! adopt ────► the member of a room ───────┘
-//! ```
+//! `run` then loads the member from the directory, starts listening, and reports that it is ready. On a signal the
+//! member stops; a leader first hands leadership over to another member. On an error the process exits with that
+//! error's exit code.
+//!
+//! The directory holds all persistent data:
+//!
+//! | path | contents |
+//! |---|---|
+//! | `config.toml` | names and addresses; written last, so a directory without it is incomplete |
+//! | `data/` | the member's state, Raft log and identity |
+//! | `identity/` | `root.pem`, `identity.pem` (certificates and key) and `issuer.pem` (issuer certificate and key) |
+//! | `operator/` | the first operator's identity, created by `init`; may be moved elsewhere |
+//! | `root/` | the root certificate's private key, created by `init`; should be moved offline |
 
 pub mod adopt;
 pub mod arguments;

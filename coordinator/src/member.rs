@@ -1,23 +1,27 @@
-//! One member of the cluster: the replicated log, the state machine and the state store.
+//! One member of the cluster: combines the Raft log (`Group`), the state machine (`Machine`) and the state file.
 //!
-//! Three invariants connect these parts: nothing is acknowledged before a quorum has it on disk; the state is never
-//! flushed past the log's durable commit index; and the log is compacted only up to the flushed state. A member is a
-//! deterministic core: it takes an event, and passes effects to an [`Outbox`] as they occur. Its only I/O goes through
-//! the injectable `Disk`, so the simulation runs it unchanged.
+//! Committed log entries change the state in memory. The changes are later *flushed* to the state file, and the entries
+//! are then *compacted* (removed from the log). Three invariants hold:
+//!
+//! - No request is acknowledged before a quorum has it on disk.
+//! - The state is never flushed past the commit index that the log has on disk.
+//! - Only flushed entries are compacted.
+//!
+//! A member is deterministic, and its only I/O goes through the injectable `Disk`, so the simulation runs it unchanged.
+//! It takes one event at a time, and passes the effects to an [`Outbox`] as they occur:
 //!
 //! ```text
-//!           Event                     Group ─────── turn ──────► Outbox: send, answer, read_ready
-//! tick, envelope, submit, ──►           │ committed
-//! read, change, flushed,                ▼
-//! copied, staged …                   Machine ── freeze ────────► Outbox: work ──► Event::Flushed ──► thaw, compact
+//! Event: timer tick, peer message, ──► Group ────► Outbox: messages to peers, answers, reads that may proceed
+//! command, read, membership change,      │ committed entries
+//! result of a job                        ▼
+//!                                     Machine ───► Outbox: flush job ──► Event::Flushed ──► free memory, compact
 //! ```
 //!
-//! **Everything acknowledged survives a crash.** The identity file identifies the member, the log records its progress,
-//! and the log's compaction record (`CompactionPoint`) names the generation of the state file that belongs with the
-//! log.
+//! **Everything acknowledged survives a crash.** The identity file holds the member's id, and the log records its
+//! progress. State files are numbered by *generation*, and the log's `CompactionPoint` names the one to reopen.
 //!
 //! **Any error is fatal**: the member must be dropped and reopened from disk. Some errors also write a quarantine
-//! marker, which prevents the member from ever being reopened under the same id.
+//! marker, a file that prevents the member from ever being reopened under the same id.
 
 mod cluster_time;
 mod config;

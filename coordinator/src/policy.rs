@@ -1,20 +1,23 @@
-//! Authorisation of requests.
+//! Decides whether a caller may run a command or read the state.
+//!
+//! The rules are policies in the Cedar authorisation language, stored in files next to this one. This module holds the
+//! policies and their hash, and evaluates each request as follows:
 //!
 //! ```text
-//! certificate + rows ──► Caller ──┐
-//!                                 ├──► Cedar ──► Decision: verdict and hash of the policies ──► the log entry
-//! command or read ─────► action ──┘
+//! certificate + cluster state ──► Caller ──┐
+//!                                          ├──► Cedar ──► Decision: allowed or denied, and the policies' hash
+//! command or read ──────────────► action ──┘
 //! ```
 //!
-//! This module holds the Cedar policies (in files next to this one) and their hash, and evaluates requests against
-//! them. The default is to deny, and a `forbid` overrides any `permit`. A request that can't be built, such as one for
-//! an action that is not in the schema, is denied. If the policies can't be parsed, everything is denied.
+//! A request is allowed only if a `permit` policy matches and no `forbid` policy does. A request that can't be
+//! expressed in Cedar is denied, for example if the Cedar schema lacks its action. If the policies can't be parsed,
+//! everything is denied.
 //!
-//! The leader decides from its own copy of the state before it proposes a command. The operator who sent the command
-//! might be removed before the command is applied, so the state machine ([`crate::state`]) checks the operator again,
-//! without Cedar.
+//! The leader decides from its own copy of the state before it proposes a command, and stores the decision in the
+//! command's log entry. The operator who sent the command might be removed before the command is applied, so the state
+//! machine ([`crate::state`]) checks the operator again, without Cedar.
 //!
-//! Decisions are cached. A caller consists only of its kind, its roles and three flags, so the cache stays small.
+//! Decisions are cached. A `Caller` consists only of its kind, its roles and three flags, so the cache stays small.
 
 mod caller;
 pub mod scope;

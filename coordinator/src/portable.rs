@@ -1,13 +1,16 @@
-//! The portable format of a state's rows, independent of the database engine. Used by state backups and Raft snapshots.
+//! Encodes the coordinator's state for state backups and Raft snapshots, independently of the database engine.
+//!
+//! The state consists of key-value rows. This *portable format* is one Zstandard stream that extends to the end of the
+//! input. Decompressed, it holds the rows in key order, followed by an end marker. Numbers are big-endian:
 //!
 //! ```text
-//! Zstandard, to the end: for each row in key order
-//!     key length (2), key, value length (4), value; after the last row a key length of 0xFFFF
+//! each row:     key length (2 bytes), key, value length (4 bytes), value
+//! end marker:   0xFFFF in place of a key length
 //! ```
 //!
-//! Numbers are big-endian. The reader and the writer enforce size limits and compute a digest of the rows. The caller
-//! compares that digest with the expected one: a writer before it writes the end marker, a reader after the last page.
-//! The input is untrusted, and contains no database structures.
+//! The reader treats its input as untrusted, and the format contains no database structures. The reader and the writer
+//! both enforce size limits and compute a digest of the rows. The caller must compare that digest with the expected
+//! one, either before writing the end marker or after reading the last row.
 
 use std::io::{self, BufReader, Read, Write};
 

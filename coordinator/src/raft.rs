@@ -1,20 +1,26 @@
 //! The replicated log: Raft consensus and its durable storage.
 //!
-//! This module wraps the `raft` crate. None of that crate's types, and no untyped term, index or member id, leaves this
-//! directory. From outside, a Raft group takes events and produces effects. Inside, three rules hold:
+//! This module wraps the `raft` crate in an interface that takes events and produces effects. It exposes none of the
+//! crate's types, and no term, index or member id as a bare integer.
 //!
-//! - **Persist before sending.** The order of a Ready iteration is enforced by types: messages that depend on a write
-//!   are inaccessible in `ready` until the log has made that write durable.
-//! - **Validate before stepping.** Every peer message passes `ingress` first, because several malformed or stale
-//!   messages would make the crate panic.
-//! - **One fdatasync per iteration.** Entries and hard state go to the [`log`] in one frame.
+//! The crate's `RawNode` runs the protocol but does no I/O. It returns batches of work, each called a `Ready`: data to
+//! write, messages to send and committed entries to apply. Three rules govern its use:
+//!
+//! - **Persist before sending.** The types in `ready` give no access to a message that depends on a write until that
+//!   write is durable.
+//! - **Validate peer messages first.** `ingress` checks each one, because several kinds of malformed or stale message
+//!   would make the crate panic.
+//! - **One fdatasync per batch.** The new entries, term, vote and commit index go to the [`log`] in one write, a
+//!   *frame*.
+//!
+//! The flow of data:
 //!
 //! ```text
-//!  peers, proposals, ticks
+//!  peer messages, proposals, timer ticks
 //!           │
-//!        ingress ──► RawNode ──► ready ──► messages of a leader ──────────► out
+//!        ingress ──► RawNode ──► ready ──► a leader's messages ───────────────────► peers
 //!                       ▲           │
-//!                   log cache       ├──► log: frame, fdatasync ──► other messages ──► out
+//!                   log cache       ├──► log: frame, fdatasync ──► other messages ──► peers
 //!                 (entries in       │
 //!                    memory)        └──► committed entries ──► state machine
 //! ```

@@ -1,26 +1,28 @@
 //! The scheduler, which decides which runs the leader starts and cancels, and what it sends to agents.
 //!
+//! This module is pure: it has no socket, clock or thread, and `server::scheduler` drives it. Its inputs and outputs:
+//!
 //! ```text
-//! rows ─pages─► SourceCache ─┐
-//! heartbeats ────► Presence ─┼──► Scheduler::decide ──► commands (StartRun, FinishRun, PassTime)
-//! clocks ───────► GroupTime ─┘            │         └─► orders to agents (start, cancel)
-//!                                  core::schedule   └─► outlook: queue, overdue sources, missed periods, overruns
+//! stored sources ───► SourceCache ─┐                       ┌─► commands for the log (StartRun, FinishRun, PassTime)
+//! agent heartbeats ─► Presence ────┼─► Scheduler::decide ──┼─► orders to agents (start, cancel)
+//! clock readings ───► GroupTime ───┘                       └─► Outlook, a report of queued runs, overdue sources,
+//!                                                              missed periods and overruns
 //! ```
 //!
-//! This module is pure: it has no socket, clock or thread, and `server::scheduler` drives it. Its decisions are only
-//! proposals. Each is checked against the state when it is applied, so a deposed leader, or a leader with outdated
-//! cached sources, starts no run twice. A run's id is derived from its source and that source's run count, so a
-//! proposal with an unknown outcome can be retried.
+//! The commands are only proposals: the state machine checks each one when applying it. So no run starts twice, even if
+//! the leader has been replaced or its cache is outdated. A proposal with an unknown outcome is safe to retry, because
+//! a run's id is derived from its source and that source's run count.
 //!
-//! The scheduler adds three rules to those of the planner in `core::schedule`:
+//! The scheduler calls the planner in `core::schedule`, and adds three rules:
 //!
-//! - A source whose agent is disconnected is not started, by schedule or manually. It waits and becomes overdue.
-//! - A run whose agent has been silent for [`AGENT_LOST_MS`] is cancelled, so that it is retried. This includes runs of
-//!   sources that can't be planned, which would otherwise count against the concurrency caps forever.
+//! - No run, scheduled or manual, starts while the source's agent is disconnected. The source waits and becomes
+//!   overdue.
+//! - A run whose agent has been silent for [`AGENT_LOST_MS`] is cancelled, so that it is retried. This applies even if
+//!   the planner can't schedule the run's source. The run would otherwise count against the concurrency limits forever.
 //! - A manually requested run waits while another run of its source is in progress.
 //!
-//! Runs that wait for others are not stored in the state: `Outlook` lists them, and a new leader computes the same
-//! queue. Nothing here survives a leader change; agents report their active runs again.
+//! Nothing in the scheduler survives a leader change, and the queue of waiting runs is not stored in the cluster's
+//! state. Agents report their active runs to the new leader, which computes the same queue again.
 
 mod decide;
 mod journal;

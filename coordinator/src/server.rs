@@ -1,13 +1,15 @@
-//! Runs a member as a process: the engine thread, the peer connections and the API.
+//! Runs a member as a network server for clients and for the other members (its peers).
 //!
-//! Wraps [`crate::member`] in one thread that owns the member, bounded queues and mutually authenticated connections.
-//! This layer makes no persistent decisions, and the protocol tolerates any message that it drops.
+//! One thread, the *engine*, owns the member (see [`crate::member`]). Requests arrive over mutually authenticated
+//! connections, and reach the engine through bounded queues. Worker threads do the slow jobs. The flow of requests:
 //!
 //! ```text
-//! clients ── gRPC, mTLS ──► api ──┐                       ┌──► workers: flush, copy, count │ pack
-//!                                 ├──► queue ──► engine ──┼──► peers: outgoing streams
-//! peers ──── gRPC, mTLS ──► peers ┘             (member)  └──► waiting callers
+//! clients ── gRPC, mTLS ──► api ──┐                       ┌──► workers: flush, copy, scan or pack the state
+//!                                 ├──► queue ──► engine ──┼──► messages to peers
+//! peers ──── gRPC, mTLS ──► peers ┘                       └──► answers to waiting callers
 //! ```
+//!
+//! This layer makes no persistent decisions. It may drop any message, because the protocol tolerates message loss.
 
 mod absence;
 pub mod agents;

@@ -1,19 +1,24 @@
-//! The replicated state machine: a pure function from a log of commands to rows.
+//! The coordinator's replicated state machine, which applies the commands in the Raft log to tables of key-value rows.
 //!
-//! It uses no clock, file, socket or randomness, so the same log gives the same rows, digest and answers on every member.
+//! It uses no clock, file, socket or randomness. So the same log gives every member the same rows, the same digest of
+//! those rows, and the same answers to commands.
+//!
+//! Rows are held in four layers. A read searches them from top to bottom, and written rows move down through them:
 //!
 //! ```text
-//!   entry ──► Change ── reads ──► overlay ──► frozen layer ──► base (redb)
-//!               │                    ▲            │
-//!               └── writes, if the ──┘            └─ being flushed to the base
-//!                   command is not rejected
+//!   layer          contents
+//!   Change         the current command's writes; moved to the overlay unless the command is rejected
+//!   overlay        earlier commands' writes that have not been flushed yet
+//!   frozen layer   a previous overlay that is being flushed to the base
+//!   base           the redb database
 //! ```
 //!
-//! A command takes effect completely or is rejected and writes nothing. An unreadable row stops the member, because an
-//! answer from part of the state would make the members diverge. The cost of a command is bounded: by
-//! `ROWS_WRITTEN_MAX` for most, and by [`catalog::packs::PACKS_LIVE_MAX`] for commits and receipts. No command carries
-//! a class name, a record, the address of a protected system or a key in clear; the only secret is that of an
-//! operator's authenticator.
+//! - A command either takes effect completely, or is rejected and writes nothing.
+//! - An unreadable row stops the member, because an answer from part of the state would make the members diverge.
+//! - A command's cost is bounded. Most write at most `ROWS_WRITTEN_MAX` rows. The bound for snapshot commits and
+//!   receipts depends on [`catalog::packs::PACKS_LIVE_MAX`].
+//! - No command contains a plaintext class name, record, key or address of a protected system. The only secret in any
+//!   command is that of an operator's authenticator.
 //!
 //! Each module below imports only those listed before it; a test enforces this.
 

@@ -1,21 +1,24 @@
-//! The state store: the flushed rows of the state, in one `redb` file that is modified in place.
+//! Stores the cluster state on disk, as key-value rows in one `redb` database file that is modified in place.
 //!
-//! `redb` runs on the injectable `Disk`, so the simulation uses the same engine. Each flush is one two-phase
-//! transaction: a crash leaves the state of either the previous flush or this one, and opening needs no repair.
-//! Checksums verify the file's content; state files are numbered by generation, and the Raft log records which
-//! generation is current.
+//! The state machine collects changed rows in memory, and a *flush* writes them here. Each flush is one transaction
+//! with a two-phase commit. A crash leaves the state of either the previous flush or this one, and needs no repair.
 //!
-//! Reads share one view (a `redb` read transaction), which each flush replaces. A view that outlived many flushes would
-//! make the file grow without bound.
+//! `redb` does its I/O through the `Disk` trait, so simulation tests use the same engine. Each state file has a
+//! generation number, and the Raft log records which generation is current.
 //!
-//! **A corrupt file** always results in an error, although `redb` panics on some corruption and returns wrong data for
-//! other kinds. Each value therefore has a checksum over its row, and a row that fails its checksum is never returned.
-//! Missing rows are detected by an incremental integrity scan. A file written by an earlier build is not corrupt, and
-//! is recognised by its table name.
+//! All reads share one `redb` read transaction. Each flush replaces it, because a read transaction that outlived many
+//! flushes would make the file grow without bound.
 //!
-//! **A full disk** fails only the flush. `redb` rejects all calls after an I/O error, so the same file is reopened at
-//! the last successful flush, and the changed rows can be flushed again later. A concurrent read waits for the
-//! reopening.
+//! **A corrupt file** always results in an error, which `redb` alone does not guarantee:
+//!
+//! - `redb` may panic. The panic is converted into an error.
+//! - It may return wrong data. Each row therefore has a checksum, and is never returned if the checksum does not match.
+//! - It may omit rows. An incremental integrity scan detects that.
+//!
+//! Earlier builds wrote no checksums. Their files are recognised by the table name, and are not reported as corrupt.
+//!
+//! **A full disk** fails only the flush, which can be retried later. `redb` rejects all calls after an I/O error, so
+//! the store reopens the file, which still holds the last successful flush. Concurrent reads wait until it is open.
 
 mod backend;
 mod panic_guard;

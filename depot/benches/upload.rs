@@ -1,18 +1,21 @@
-//! Measures upload throughput from an agent to a depot's disk, compared with plain `quinn` on the same machine.
+//! Measures upload throughput from an agent to a depot's disk, compared with the plain QUIC library `quinn`.
 //!
-//! `cargo bench -p strongroom-depot --bench upload` encrypts random packs and runs three transfers over loopback:
+//! `cargo bench -p strongroom-depot --bench upload` encrypts packs of random data. It then times three transfers over
+//! loopback, with one network thread at each end:
 //!
-//! 1. the same number of bytes over one `quinn` stream with default settings, as in its bulk benchmark;
+//! 1. as many bytes as the packs hold, over one `quinn` stream with default settings, as in `quinn`'s bulk benchmark;
 //! 2. the same bytes over a Strongroom connection;
 //! 3. the packs from an agent to a depot, until each is synced, stored under its final name and covered by a receipt.
 //!
-//! Each endpoint has one network thread. Then many agents upload to one depot at once, and their shares are compared.
+//! Finally, many agents upload to one depot at once, to show how evenly they share its throughput.
 //!
-//! - `-- --far LISTENS REACHED` instead measures a depot behind a link that forwards traffic from the second address to
-//!   the first (`bench/link.py`).
-//! - `-- --presence N` instead measures how fast a depot with N packs reports which packs it has.
-//! - `-- --packs N`, `-- --agents N`, `-- --rounds N` and `-- --json FILE` set the size and the output file.
-//! - `-- --profile` runs only the single agent's upload.
+//! Options, given after `--`:
+//!
+//! - `--far LISTENS REACHED` instead measures uploads over an emulated network link (`bench/link.py`). The depot
+//!   listens on the address `LISTENS`. The agent connects to `REACHED`, from where the link forwards to the depot.
+//! - `--presence N` instead measures how fast a depot with N packs reports which packs it has.
+//! - `--packs N`, `--agents N` and `--rounds N` set the size of the benchmark, and `--json FILE` its output file.
+//! - `--profile` runs only the single agent's upload.
 
 #![expect(clippy::expect_used, clippy::print_stdout, reason = "a bench prints, and one that can't go on ends")]
 

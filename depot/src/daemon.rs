@@ -1,20 +1,23 @@
 //! The depot daemon: its directory, enrolment, startup and shutdown.
 //!
-//! ```text
-//!   DIR/config.toml        listen address and coordinator addresses; written last
-//!   DIR/identity.pem …     the depot's TLS identity
-//!   DIR/receipt-key        the key that signs receipts; the coordinator has its public key
-//!   DIR/scrub.json         the scrub's progress and findings
-//!   DIR/group/             backups of the cluster state
-//!   DIR/residency/         the depot's jurisdiction, and the sources' residency policies
-//!   DIR/data/<domain>/<source>/   packs, manifests and keyring of one source: a repository that `strongroom` can read
-//!   DIR/data/incoming/     with an object store, which holds `<domain>/<source>/`: packs that are being received
-//!
-//!   enrol: token ─► certificate, registration ─► run: coordinator ─► listen ─► READY ─► uploads … ─► signal ─► stop
-//! ```
+//! A new depot first *enrols*: it exchanges a join token for a certificate, and registers with the coordinator. At each
+//! start, the daemon contacts the coordinator, begins to listen, and tells the service manager that it is ready. It
+//! then serves uploads until a signal stops it. It accepts only uploads that the coordinator has authorised.
 //!
 //! This module starts a [`Server`] and its background tasks in the right order. The daemon listens only once its
-//! directory is complete, and accepts only uploads that the coordinator has authorised.
+//! directory, `DIR`, is completely set up. The directory contains:
+//!
+//! ```text
+//!   path in DIR               contents
+//!   config.toml               listen address and coordinator addresses; the last file that enrolment writes
+//!   identity.pem …            the depot's TLS identity
+//!   receipt-key               the key that signs receipts; the coordinator has its public key
+//!   scrub.json                the scrub's progress and findings
+//!   group/                    backups of the cluster state
+//!   residency/                the depot's jurisdiction, and the sources' residency policies
+//!   data/<domain>/<source>/   one source's repository (packs, manifests, keyring), which `strongroom` can read
+//!   data/incoming/            packs that are being received, if the repositories are in an object store instead
+//! ```
 
 mod split;
 mod arguments;

@@ -1,18 +1,19 @@
-//! The depot's server: receives uploads from agents and serves readers.
+//! The depot's server: receives uploads from agents, signs receipts for them, and serves readers.
 //!
-//! ```text
-//!   connection ─► authorise peer and upload ─► upload (a thread) ─► arrivals ─► the depot's files
-//!                 (the coordinator decides)       │  Receiver          │
-//!                                                 ◄─── stored, root ───┘ synced in the background
-//! ```
+//! A pack gets from an agent's connection into storage in these steps:
 //!
-//! This module takes a pack from the connection to its final name in storage, and signs the receipts. Agents are not
-//! trusted: the coordinator decides whether an agent may upload packs of a source, and each pack must match what the
-//! agent declared. No peer can change or remove stored data. The coordinator decides who may read, and what is deleted.
+//! 1. The server asks the coordinator whether this agent may upload packs of this source.
+//! 2. The `upload` module runs the upload on its own thread. There, a `Receiver` handles the upload protocol.
+//! 3. The `arrivals` module writes the pack, and checks that it matches what the agent declared.
+//! 4. The pack is synced and gets its final name in the background. The `Receiver` is then told that the pack is
+//!    stored, and is given the pack's root hash.
 //!
-//! **Each source has one writer at a time**, which holds the source's *writer slot*. A newer upload replaces the
-//! previous one and resumes from the files that it left. Missing data is replicated from peer depots only while the
-//! source has no other writer.
+//! Agents are not trusted, and no peer can change or remove stored data. The coordinator decides who may read, and what
+//! is deleted.
+//!
+//! **Each source has one writer at a time**, such as an upload or replication. The right to write is called the
+//! source's *writer slot*. A newer upload takes the slot from the previous upload, and resumes from the files that the
+//! previous upload left. Missing data is replicated from peer depots only while the source has no other writer.
 
 mod arrivals;
 mod capacity;
@@ -20,6 +21,7 @@ mod challenges;
 mod checks;
 mod collection;
 mod confirmation;
+mod coordinator;
 mod erasures;
 mod replication;
 pub(crate) mod key_updates;
@@ -44,13 +46,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arrivals::has_manifest;
-use async_trait::async_trait;
 pub use capacity::Capacity;
 pub use challenges::ChallengeResult;
 use checks::Checks;
 pub use checks::SourceCheck;
 use collection::Collections;
 pub use collection::{ExtendedSourceOrder, ReadGuard, SourceOrder};
+pub use coordinator::Group;
 use counters::Counters;
 pub use counters::ServerCounters;
 pub use key_updates::KeyRevision;
@@ -59,10 +61,10 @@ pub use replication::Damage;
 use reregistration::ReceiptThrottle;
 use residency::Examined;
 pub use residency::SourcePolicy;
-use strongroom_access::messages::{KeyReport, KeyUpdate};
+use strongroom_access::messages::KeyUpdate;
 use strongroom_core::digest::CipherSuite;
 use strongroom_core::error::Code;
-use strongroom_core::id::{DepotId, DomainId, HeadHash, MerkleRoot, PackId, RunId, SourceId, UploadId};
+use strongroom_core::id::{DepotId, DomainId, MerkleRoot, PackId, RunId, SourceId, UploadId};
 use strongroom_core::incident::{Incident, IncidentKind};
 use strongroom_core::receipt::Receipt;
 use strongroom_core::seal::{SIGNATURE_LEN, SigningKey, VerifyingKey};
@@ -72,11 +74,7 @@ use strongroom_host::residency::PolicyStore;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::threads;
 use strongroom_platform::tls::PeerIdentity;
-use strongroom_residency::inventory::SignedInventory;
-use strongroom_residency::messages::{HostReport, PolicyUpdate};
-use strongroom_retention::erasures::ErasureEntry;
-use strongroom_retention::integrity::{ConfirmedPage, DamageReport, Extent};
-use strongroom_retention::order::Report;
+use strongroom_residency::messages::PolicyUpdate;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
@@ -164,105 +162,6 @@ pub struct Holder {
     pub name: String,
     /// The depot's network address.
     pub address: String,
-}
-
-/// The coordinator interface that a depot depends on.
-#[async_trait]
-pub trait Group: Send + Sync {
-    /// Checks whether an agent is currently authorised for this upload. Called again periodically during the upload.
-    async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<SourceInfo, Refusal>;
-
-    /// Checks whether a peer may read a source from this depot. If `begins` is set, the coordinator records the read.
-    async fn judge_reading(&self, reader: &PeerIdentity, source: SourceId, begins: bool)
-    -> Result<SourceInfo, Refusal>;
-
-    /// Lists the sources that are assigned to this depot.
-    async fn charges(&self) -> Result<Vec<Assignment>, Refusal>;
-
-    /// Whether the manifest committed at `sequence` has the head hash `head`. Fails if the coordinator has no snapshot
-    /// with that sequence number.
-    async fn is_committed(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal>;
-
-    /// Re-registers a manifest head that the cluster might have lost.
-    async fn regain(&self, signed_head: &[u8]) -> Result<(), Refusal>;
-
-    /// Registers this depot's signed receipt for packs.
-    async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal>;
-
-    /// Confirms to the coordinator that this depot stores certain manifests. The confirmation is a receipt that lists
-    /// manifests instead of packs.
-    async fn register_manifests(&self, receipt: SignedReceipt) -> Result<(), Refusal> {
-        self.register(receipt).await
-    }
-
-    /// Lists the depots that have a valid receipt for a pack.
-    async fn signers_of(&self, pack: PackId) -> Result<Vec<DepotId>, Refusal>;
-
-    /// Records an incident in the audit log, if the coordinator is reachable.
-    async fn report(&self, incident: Incident);
-
-    /// Lists this depot's deletion orders. A coordinator that does not support retention returns an empty list.
-    async fn orders(&self) -> Result<Vec<SourceOrder>, Refusal> {
-        Ok(Vec::new())
-    }
-
-    /// Lists this depot's deletion orders with their extended fields, which is the form that the depot executes. The
-    /// default implementation converts the result of [`Self::orders`].
-    async fn extended_orders(&self) -> Result<Vec<ExtendedSourceOrder>, Refusal> {
-        Ok(self.orders().await?.into_iter().map(Into::into).collect())
-    }
-
-    /// The residency policies of all sources. A coordinator that does not support residency returns an empty list.
-    async fn policies(&self) -> Result<Vec<SourcePolicy>, Refusal> {
-        Ok(Vec::new())
-    }
-
-    /// Lists the sources to check for damage: those with snapshots that this depot has confirmed as stored. A
-    /// coordinator that does not track damage returns an empty list.
-    async fn checks(&self) -> Result<Vec<SourceCheck>, Refusal> {
-        Ok(Vec::new())
-    }
-
-    /// Returns the next page of a source's snapshots that this depot has confirmed.
-    async fn confirmed(&self, _source: SourceId, _extent: Extent, _after: u64) -> Result<ConfirmedPage, Refusal> {
-        Ok(ConfirmedPage::default())
-    }
-
-    /// Records the result of a check of this depot's copy.
-    async fn report_damage(&self, _source: SourceId, _report: DamageReport) -> Result<(), Refusal> {
-        Err(Refusal::new(Code::GroupRefused, "the coordinator does not record damage"))
-    }
-
-    /// Records what this depot stores of a source.
-    async fn report_inventory(&self, _source: SourceId, _inventory: SignedInventory) -> Result<(), Refusal> {
-        Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no policies"))
-    }
-
-    /// Records the result of this depot's own check of a source's residency policy.
-    async fn report_policy(&self, _source: SourceId, _report: HostReport) -> Result<(), Refusal> {
-        Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no policies"))
-    }
-
-    /// Records that a signed keyring was applied.
-    async fn report_keys(&self, _report: KeyReport) -> Result<(), Refusal> {
-        Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no keys"))
-    }
-
-    /// Re-registers record erasures, and withdrawals of erasures, that the cluster has lost.
-    async fn restore_erasures(&self, _source: SourceId, _entries: &[ErasureEntry]) -> Result<(), Refusal> {
-        Err(Refusal::new(Code::GroupRefused, "the coordinator stores no erasures"))
-    }
-
-    /// Reports this depot's progress in executing a deletion order.
-    async fn report_collection(&self, _source: SourceId, _report: Report) -> Result<(), Refusal> {
-        Err(Refusal::new(Code::GroupRefused, "the coordinator has given no orders"))
-    }
-
-    /// Asks the coordinator to stop counting this depot's copies of the snapshots from `first` to `last`. It does so
-    /// only if the backup policy does not need those copies.
-    async fn release_copies(&self, _source: SourceId, _first: u64, _last: u64) -> Result<(), Refusal> {
-        Err(Refusal::new(Code::GroupRefused, "the coordinator has given no orders"))
-    }
 }
 
 /// The coordinator's information about a source, returned when it authorises a request.

@@ -183,8 +183,14 @@ impl AgentState {
 
     /// The uploader of a source's journal segments.
     pub(super) fn shipper(&self, source: SourceId, spool: SegmentSpool) -> Shipper<SourceClient> {
-        let (office, policies) = (self.client_for(source), Arc::clone(&self.policies));
-        Shipper { spool, office, reach: Arc::clone(&self.reach) as _, policies, rate_limit: self.pace.clone() }
+        let (coordinator, policies) = (self.client_for(source), Arc::clone(&self.policies));
+        Shipper {
+            spool,
+            office: coordinator,
+            reach: Arc::clone(&self.reach) as _,
+            policies,
+            rate_limit: self.pace.clone(),
+        }
     }
 
     /// The read rate limit, if there is one.

@@ -143,9 +143,10 @@ impl JobContext {
 
     /// Takes a snapshot, and runs the source's hooks before and after. It blocks, possibly for hours.
     ///
-    /// Freeze markers are written to `markers`. `on_findings` is called before the first row is read.
-    /// `known` is the coordinator's record of the source's findings and restores. `control` synchronises the snapshot
-    /// with the follower of the source's transaction log.
+    /// - `markers` stores a file for each application freeze, so that the next process can thaw after a crash.
+    /// - `on_findings` is called before the first row is read.
+    /// - `known` is the coordinator's record of the source's findings and restores.
+    /// - `control` synchronises the snapshot with the follower of the source's transaction log.
     pub(super) fn take_snapshot(
         &self,
         options: &JobOptions<'_>,

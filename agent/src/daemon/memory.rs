@@ -1,8 +1,11 @@
 //! Limits the unused memory that the allocator retains.
 //!
-//! A snapshot uses many threads for a few seconds. glibc keeps an arena for each and returns almost nothing to the
-//! system, so an agent would grow from day to day (`docs/reference/benchmarks.md`). glibc reads its limits only from
-//! the environment, before the first allocation, so a process that was started without them re-executes itself once.
+//! Taking a snapshot uses many threads for a few seconds. glibc keeps a memory arena for each thread, and returns
+//! almost none of that memory to the system. Without limits, an agent's memory use would grow from day to day
+//! (`docs/reference/benchmarks.md`).
+//!
+//! glibc reads its limits only from environment variables, before the first allocation. A process that was started
+//! without those variables therefore re-executes itself once, with the variables set.
 
 use std::env;
 use std::os::unix::process::CommandExt as _;

@@ -1,7 +1,10 @@
-//! The jobs that operators have requested, and their results until they are fetched.
+//! Tracks the jobs that operators have requested from this agent, and keeps each result until it is fetched.
 //!
-//! Jobs are kept only in memory. A request waits briefly for the result, so the operator's client polls without
-//! pausing. A job that is not polled for a while expires, and is stopped unless it is a backup.
+//! The operator's client polls for a job's result. The agent holds each poll open briefly to wait for the result, so
+//! the client needs no pause between polls.
+//!
+//! Jobs are kept only in memory. A job expires if nobody polls it for a while. An expired job is stopped, unless it is
+//! a backup.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;

@@ -1,10 +1,10 @@
-//! Performs the runs that the coordinator orders: a backup into the spool, and then a wait for its commit.
+//! Performs the runs that the coordinator orders.
 //!
-//! An offline run, which the agent starts while there is no leader, does not wait.
+//! A run writes a snapshot to the spool, and succeeds once that snapshot is committed at the coordinator. The run waits
+//! for the commit as long as depots keep accepting its packs. If no depot accepts a pack for a while, the run fails, so
+//! that it stops counting against the host's concurrency limit. The upload continues even then.
 //!
-//! A run succeeds once its snapshot is committed, and keeps waiting as long as depots accept its packs. If no depot
-//! accepts any for a while, the run fails, so that it stops counting against the host's concurrency limit; the upload
-//! continues without the run.
+//! An *offline run* is one that the agent starts itself while there is no leader. It does not wait for the commit.
 
 use super::requests::{Job, Report};
 use crate::report::Failed;

@@ -1,8 +1,10 @@
-//! Freezes an application while a consistent view of its database is opened.
+//! Freezes (pauses) an application while a consistent view of its database is opened.
 //!
-//! The application is always thawed: when the view is open, when opening it fails or times out, and by the next process
-//! if this one dies. A failed thaw is retried until it succeeds. A marker file records each freeze with its thaw
-//! command, so later changes to the settings don't affect the thaw.
+//! The application is always thawed (resumed) once the view is open, or once opening it has failed or timed out. A
+//! failed thaw is retried until it succeeds.
+//!
+//! A marker file records each freeze, so that the next process thaws the application if this process dies. The file
+//! contains the thaw command, so later changes to the settings don't affect the thaw.
 
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,8 +1,10 @@
 //! Saves the state of the runs across restarts.
 //!
-//! One small file holds the count of agent starts, and the accepted runs whose results the leader has not acknowledged.
-//! It is replaced atomically and synced before a run starts. An unreadable file stops the agent: with an empty state
-//! the agent could repeat a run, and the coordinator would refuse its reset count of starts.
+//! One small file records how often the agent has started. It also lists each accepted run until the leader has
+//! acknowledged that run's result. The file is replaced atomically and synced before a run starts.
+//!
+//! If the file is unreadable, the agent stops instead of continuing with an empty state. With an empty state it could
+//! repeat a run. Its count of starts would also be reset, and the coordinator would refuse that count.
 
 use std::sync::Arc;
 

@@ -1,4 +1,10 @@
-//! The table of runs: a state machine without a clock or I/O.
+//! Tracks the runs that the leader has ordered, and decides when each starts and stops.
+//!
+//! This is a state machine without a clock or I/O. It returns *effects*: actions that the caller must perform in order,
+//! so that the state is durable before any action that depends on it.
+//!
+//! The diagram shows a run's states. Capitalised labels are the leader's messages: `CallOffRun` cancels the run,
+//! `EndNoted` acknowledges its result, and `EndRefused` rejects the result (with `is_over` if the run is over anyway).
 //!
 //! ```text
 //!           StartRun               ended                 EndNoted
@@ -10,10 +16,9 @@
 //! after a restart: waiting, running or stopping ─► ended: lost
 //! ```
 //!
-//! A source never has two runs in progress. After a long partition, the leader may have abandoned a run that continues
-//! here. The fencing number in each order shows which run is newer. The older run is cancelled, and the newer run waits
-//! for it to end. Effects must be performed in order, so that the state is durable before any action that depends on
-//! it.
+//! A source never has two runs in progress. After a long partition, however, the leader may abandon a run that still
+//! continues on this agent, and order another. Each order has a *fencing number*, which is higher for the newer run.
+//! The older run is cancelled, and the newer run waits for it to end.
 
 use std::collections::BTreeMap;
 

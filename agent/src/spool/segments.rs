@@ -1,9 +1,11 @@
-//! The journal segments in the spool, and which depots have signed for each.
+//! Tracks the journal segments in the spool, and which depots have signed a receipt for each.
 //!
-//! A segment stays in `spool/<source>/journal/` until a later snapshot is delivered, so that a new or emptied depot
-//! gets the whole journal since the last snapshot. If space is needed earlier, a segment that all depots store is
-//! *evicted*: its file is emptied. The empty file records that the segment existed, so a depot that lacks the segment
-//! is known to have an incomplete journal.
+//! A new or emptied depot needs the whole journal since the last snapshot. A segment therefore stays in
+//! `spool/<source>/journal/` until a later snapshot has been delivered to the depots.
+//!
+//! If the spool needs space before then, it *evicts* a segment that all depots store, by emptying the segment's file.
+//! The empty file records that the segment existed. If a depot later lacks that segment, the agent can thus tell that
+//! the depot's journal is incomplete.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,8 +1,8 @@
 //! The in-memory index of one source's spooled files.
 //!
-//! It defines the file names, and tracks which files are still needed. It is rebuilt from the directory when a process
-//! starts, and updated along with the files. After startup, the index only returns obsolete files, and the spool
-//! deletes them.
+//! The index defines the file names, and tracks which files are still needed. It is rebuilt from the directory when a
+//! process starts, and updated whenever the files change. After startup, the index deletes nothing itself: it tells the
+//! spool which files are obsolete, and the spool deletes them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

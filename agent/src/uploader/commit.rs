@@ -7,11 +7,12 @@ use super::{CoordinatorClient, UploadError, UploadSession, Uploader};
 use crate::spool::SpoolError;
 
 impl<O: CoordinatorClient> Uploader<O> {
-    /// Commits a snapshot, and returns whether it is protected.
+    /// Commits the snapshot with the sequence number `wanted`, and returns whether it is protected.
     ///
-    /// Retention might have pruned the snapshot since an earlier upload committed it. The coordinator then no longer
-    /// knows the snapshot. If it knows a later spooled snapshot, this snapshot must have been committed too, because
-    /// each manifest head contains the hash of the previous head.
+    /// An earlier upload may already have committed the snapshot, and retention may have pruned it since. The
+    /// coordinator then no longer knows it, so this function tries the later snapshots in the spool. If the coordinator
+    /// knows one of those, `wanted` must have been committed too: each manifest head contains the hash of the previous
+    /// head.
     pub(super) async fn commit(&mut self, round: &mut UploadSession, wanted: u64) -> Result<bool, UploadError> {
         let (manifests, mut sequence) = (self.spool.manifests(), wanted);
         while round.known_committed < wanted {

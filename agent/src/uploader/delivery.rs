@@ -1,14 +1,16 @@
 //! Decides the next steps in delivering a source's snapshots to all of its depots.
 //!
-//! ```text
-//! spooled ─► packs signed for ─► committed by the coordinator ─► manifest stored ─► delivered
-//!            by each available depot                             by each depot that can accept it
-//! ```
+//! This is a state machine without a clock or I/O. A spooled snapshot is *delivered* after these steps:
 //!
-//! This is a state machine without a clock or I/O. An unavailable or lagging depot does not block a commit. A snapshot
-//! is not delivered until that depot has it, unless the spool runs out of space; the depot then replicates it from the
-//! other depots. A depot that lacks the base snapshot signs for packs, but can't accept manifests until it has
-//! replicated the base from another depot.
+//! 1. Each available depot signs receipts for the packs.
+//! 2. The coordinator commits the snapshot.
+//! 3. Each depot that can accept the manifest stores it.
+//!
+//! An unavailable or lagging depot does not block the commit, but delivery waits for that depot. If the spool runs out
+//! of space, delivery stops waiting, and the depot later replicates the snapshot from the other depots.
+//!
+//! A depot may lack the *base*: the snapshot on which the new one builds. Such a depot signs receipts for packs, but
+//! can't accept manifests until it has replicated the base from another depot.
 
 use std::collections::{BTreeMap, BTreeSet};
 

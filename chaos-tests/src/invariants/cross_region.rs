@@ -1,11 +1,15 @@
-//! A Raft log entry acknowledged under the commit rule *across regions* is stored in two regions, provided that disks
-//! honour fsync (`coordinator/src/state/cluster/rules.rs`).
+//! Checks that acknowledged Raft log entries are stored in two regions when the commit rule requires that.
 //!
-//! Only entries after the last change of membership or rules are checked, because earlier ones may have been committed
-//! under the previous settings. The check uses the rule that is in the leader's state at the time of the response. A
-//! command that disables the rule also exempts earlier queued entries from the check, but only once that command is
-//! committed and applied. A pending, lost or rejected command exempts nothing. Each half of a joint configuration is
-//! checked separately, since it votes separately.
+//! The *commit rule* is a cluster setting (`coordinator/src/state/cluster/rules.rs`). Its value `AcrossRegions` gives
+//! this guarantee, provided that disks honour fsync.
+//!
+//! - The check uses the rule that is in the leader's state when the leader acknowledges the entry.
+//! - Entries from before the last change of membership or rules are skipped, because they may have been committed under
+//!   the previous settings.
+//! - A command that disables the rule also exempts the entries queued before it. It does so only once it is committed
+//!   and applied: a pending, lost or rejected command exempts nothing.
+//! - During a membership change, the old and the new set of voters vote separately (Raft's *joint configuration*). Each
+//!   set is therefore checked separately.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,11 +1,14 @@
-//! Decides whether some order of the operations explains their responses.
+//! Checks linearizability: searches for a sequential order of the recorded client operations (the *history*) that
+//! explains their responses.
 //!
-//! The search follows Wing and Gong ("Testing and verifying concurrent objects", 1993), with the memoisation and linked
-//! list of Lowe ("Testing for linearizability", 2017), and runs separately for each key (Horn and Kroening, 2015). The
-//! result depends only on the specification, the history and the budget, because work is measured in steps, not time.
+//! The search has a *budget*, measured in steps instead of time. The result therefore depends only on the history, the
+//! budget, and the specification of the objects under test.
 //!
-//! A violation on one key makes the whole history non-linearizable, so it takes precedence over keys that exhausted the
-//! budget.
+//! Each object has a *key*, and is searched separately (Horn and Kroening, 2015). A violation on one key makes the
+//! whole history non-linearizable, so it is reported even if the search of another key exhausted the budget.
+//!
+//! The algorithm follows Wing and Gong ("Testing and verifying concurrent objects", 1993), with the memoisation and
+//! linked list of Lowe ("Testing for linearizability", 2017).
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,13 +1,15 @@
-//! Records the clients' invocations and responses during a run.
+//! Records a *history*: the invocations and responses of client operations, which the linearizability checker reads.
 //!
-//! Only the recording order determines which operation preceded which; timestamps are informational. An invocation must
-//! therefore be recorded before its request is sent, and a response after it has arrived. The history can then only
-//! make an operation appear longer than it was, which never causes a false violation.
+//! Only the recording order determines which operation preceded which; timestamps are informational. Record an
+//! invocation before sending its request, and a response after it has arrived. An operation can then only appear longer
+//! than it was, which never causes a false violation.
 //!
 //! Invariants: a client has at most one operation in flight, an operation ends at most once, and timestamps never
-//! decrease. An operation still in flight when the history is finished has an unknown outcome, like an operation whose
-//! client stopped waiting. An operation that was definitely rejected is recorded as answered, with an output that the
-//! specification treats as having no effect.
+//! decrease.
+//!
+//! An operation's outcome is unknown if its client stopped waiting, or if it is still in flight when recording ends. A
+//! definite rejection is a known outcome: record it as a response that the object's specification treats as having no
+//! effect.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,12 @@
-//! Sequential specifications of the objects under test.
+//! Specifications for the linearizability checker: each defines how a correct object responds to one operation at a
+//! time.
 //!
-//! A specification is pure: it holds no state, and equal arguments give equal results. A history is checked key by key,
-//! which is exact because operations on different keys share no state (Horn and Kroening, "Faster linearizability
-//! checking via P-compositionality", 2015). An operation that touches two keys therefore can't be specified; use one
-//! key for both.
+//! A specification is pure: it holds no state, and equal arguments give equal results.
+//!
+//! A *key* identifies one object, and the checker examines each key's operations separately. This gives the same result
+//! as checking them all together, because objects share no state (Horn and Kroening, "Faster linearizability checking
+//! via P-compositionality", 2015). An operation therefore can't touch two keys. To specify an operation on two objects,
+//! model them as one object with one key.
 
 use std::fmt;
 use std::hash::Hash;
@@ -35,8 +38,8 @@ pub trait Spec {
 
     /// Returns the initial state of an object. `answers` holds all recorded responses for that object.
     ///
-    /// The state may carry information from those responses, so that [`Spec::step`] can reject early a step that can't
-    /// be part of any valid linearization. That information must not cause any other step to be rejected.
+    /// An implementation may store hints from `answers` in the state, so that [`Spec::step`] can detect dead ends
+    /// early. A hint may cause a step to be rejected only if that step can't be part of any valid linearization.
     fn initial(&self, key: &Self::Key, answers: &[&Self::Output]) -> Self::State;
 
     /// Returns the state after `input` produced `output`, or `None` if a correct object can't give that response.

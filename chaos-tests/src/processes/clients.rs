@@ -1,9 +1,11 @@
-//! Clients that put load on a cluster of processes and record a history.
+//! Clients that put load on a cluster of processes, and record their operations for the linearizability checker.
 //!
-//! The clients read and write registers, which are objects that hold one value. Each register is stored as a
-//! jurisdiction, with the value encoded in its two country codes. A write with an unknown outcome stays indeterminate
-//! in the history while its client continues. A write known never to have been proposed is recorded as rejected, and
-//! its value must never be read.
+//! The clients read and write *registers*: objects that hold one value. The coordinator has no such type, so each
+//! register is stored as a jurisdiction whose two country codes encode the value.
+//!
+//! If a client can't tell whether a write took effect, it records the outcome as unknown and continues. If it knows
+//! that the write was never proposed to the Raft log, it records the write as rejected. No read may return the value of
+//! a rejected write.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

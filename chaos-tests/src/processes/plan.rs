@@ -1,9 +1,11 @@
-//! Fault plans for a cluster under load: a sequence of faults generated from a seed.
+//! Fault plans: sequences of faults that are generated from a seed, and injected into a cluster under load.
 //!
-//! Each fault is undone before the next, and all links are restored at the end. All members must then reach the same
-//! state, and the history must be linearizable. A `FaultTarget::Number` is resolved against the membership at the time
-//! of the fault. In [`FaultCategory::All`], the first leader is also paused for a minute. Injected faults are counted,
-//! so that a test can require that they hit the leader.
+//! Each fault is undone before the next, and all network links are restored at the end. All members must then reach the
+//! same state, and the clients' recorded operations must be linearizable.
+//!
+//! A `FaultTarget::Number` is an index into the members that exist when the fault is injected. A plan of the category
+//! [`FaultCategory::All`] also pauses the first leader for a minute. Injected faults are counted, so that a test can
+//! require that some hit the leader.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

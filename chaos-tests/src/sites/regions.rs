@@ -1,15 +1,17 @@
-//! Simulates a whole deployment in four regions in virtual time: Raft members with their services and failure
-//! detectors, two agents, and four depots.
+//! Simulates a whole deployment in virtual time, to test coordinator members, agents and depots together.
+//!
+//! The members run Raft, their services and their failure detectors. The hosts are spread over four regions:
 //!
 //! | region | jurisdiction | hosts |
 //! |---|---|---|
 //! | berlin | DE | member, depot, the source's agent |
 //! | paris | FR | member, depot, the standby agent |
-//! | ohio | US, which the policy forbids | member, depot |
+//! | ohio | US, where the backup policy forbids copies | member, depot |
 //! | lyon | FR | depot |
 //!
-//! Regions fail and are partitioned, clocks are skewed, and an operator moves the source between the agents. Messages
-//! between members arrive immediately or not at all; [`crate::world`] covers their reordering.
+//! During a simulation, regions fail and are partitioned, clocks are skewed, and an operator moves the source between
+//! the two agents. Messages between members arrive immediately or not at all; [`crate::world`] tests reordered
+//! messages.
 
 mod agent;
 mod cluster;

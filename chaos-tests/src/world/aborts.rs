@@ -1,11 +1,11 @@
 //! Runs code that could abort a real member's process, without aborting the simulation.
 //!
-//! The state store's engine panics on some corrupt files, and on a few such files it panics again while unwinding,
-//! which aborts the process. Code that may read a corrupt file therefore runs on its own thread, which is parked
-//! forever at the point of the abort. Like a dead process, the parked thread cleans up nothing.
+//! The state store's database engine panics on some corrupt files. On a few of them it panics again while unwinding,
+//! which aborts the process. Code that may read a corrupt file therefore runs on its own thread. If that thread is
+//! about to abort, a panic hook parks it forever instead. Like a dead process, the parked thread cleans up nothing.
 //!
-//! The thread is parked inside the panic hook, so the hook can't be replaced afterwards. The standard test harness
-//! replaces it on exit, so a test must exit the process itself if [`stands_still`] returns true.
+//! A panic hook can't be replaced while a thread is parked inside it, but the standard test harness tries to replace it
+//! on exit. If [`stands_still`] reports a parked thread, the test must therefore exit the process itself.
 
 use std::any::Any;
 use std::cell::RefCell;

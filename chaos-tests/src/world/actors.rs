@@ -1,15 +1,14 @@
-//! Scripted clients (actors) that send the commands of a real deployment. The commands cover join tokens, operators,
-//! backup policies, runs, uploads and snapshot commits.
+//! *Actors*: scripted clients that send the commands of a real deployment to the simulated cluster.
 //!
-//! The actors share some state about each other's progress. Like the clients in the `clients` module, each actor sends
-//! one request at a time and never treats a timeout as a failure. The responses to the actors are checked by dedicated
-//! invariants.
+//! - The *administrator* sets up sites, a source and its backup policy. It also manages operators, creates join tokens
+//!   and revokes identities.
+//! - Two *joiners* try to enrol with each join token. Only one may be admitted.
+//! - Two *writers* send the commands for runs, uploads and snapshot commits of the same source. When one writer opens
+//!   an upload, the other's upload is fenced.
 //!
-//! ```text
-//!   administrator ── sites, source, operators, tokens, denials ──► two joiners per token: only one is admitted
-//!                                │
-//!                                └──► two writers for one source: a new upload fences the other's
-//! ```
+//! The actors follow each other's progress through shared state. Like the clients in the `clients` module, each actor
+//! sends one request at a time, and never assumes that a request failed because it timed out. Dedicated invariants
+//! check the responses that the actors receive.
 
 mod joiner;
 mod administrator;

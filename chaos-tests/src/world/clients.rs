@@ -1,9 +1,12 @@
-//! Simulated clients that write and read registers, one request at a time, and never treat a timeout as a failure.
+//! Simulated clients that write and read *registers*: objects that hold one value.
 //!
-//! A write is retried with the same session and sequence number until it gets a response or its client gives up, in
-//! which case the operation history records the write's outcome as unknown. A register is an object that holds one
-//! value. The coordinator has no such type, so each register is stored as a jurisdiction whose country codes encode the
-//! value. Further clients ([`Actors`]) send all other kinds of commands in the same way.
+//! The coordinator has no such type, so each register is stored as a jurisdiction whose country codes encode the value.
+//!
+//! A client sends one request at a time, and never assumes that a request failed because it timed out. It retries a
+//! write with the same session id and sequence number, by which the coordinator recognises a duplicate. If the client
+//! gives up before a response arrives, it records the write's outcome as unknown.
+//!
+//! Further clients ([`Actors`]) send all other kinds of commands in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
-//! Drives a member's event loop: each iteration processes the events received since the previous one.
+//! Drives a simulated member's event loop. Each iteration processes a batch of the events received since the last one.
 //!
-//! The host's inbox stands in for the real engine's queue. The maximum batch size (one event, a few, or the engine's
-//! limit) and the duration of an iteration are chosen per run.
+//! Events wait in the simulated host's inbox, which replaces the daemon's event queue. Each simulation chooses how long
+//! an iteration takes. It also chooses the maximum batch size: one event, a few, or the daemon's limit.
 
 use strongroom_coordinator::member::Event;
 use strongroom_platform::mutant::{Guard, Mutant};

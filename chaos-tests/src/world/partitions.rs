@@ -104,9 +104,11 @@ impl World {
 
     /// Checks that restarted members obey the rule that a commit needs members in two regions.
     ///
-    /// Bootstraps the cluster, disables the rule, partitions off the `lost` region, enables the rule again, and kills
-    /// the remaining members. Their latest Raft log entries are stored in only one region, so no client may be served
-    /// until the `lost` region is back.
+    /// 1. Bootstraps the cluster and disables the rule.
+    /// 2. Partitions off the hosts in `lost`, so that new Raft log entries are stored in only one region.
+    /// 3. Enables the rule again, and kills the remaining members, which then restart.
+    ///
+    /// Their latest entries are still in only one region, so no client may be served until the `lost` hosts are back.
     pub fn run_restarted(mut self, leader: HostNumber, lost: &[HostNumber]) -> Result<(), InvariantViolation> {
         self.bootstrap_with_leader(leader)?;
         self.set_commit_rule(leader, CommitRule::AnyMajority)?;

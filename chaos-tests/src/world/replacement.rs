@@ -1,13 +1,14 @@
-//! Injects a fault at a chosen disk operation while a member is being replaced.
+//! Tests that a cluster recovers from a fault at any point while one of its members is being replaced.
 //!
-//! ```text
-//!   baseline:   ── bootstrap ─ removal ─ new member ─ learner ─ snapshot ─ voter ──► log of all disk operations
-//!   with fault: ── the same, up to one operation ──X───────────────────────────────► recovered, nothing lost
-//! ```
+//! The scenario bootstraps a cluster, removes a member and adds a new one. The new member starts as a learner, receives
+//! a Raft snapshot, and becomes a voter.
 //!
-//! Runs with the same seed are identical up to the fault. Repeating the run with the fault at each disk operation in
-//! turn therefore covers every point at which a leader, a follower or the new member can crash during the membership
-//! change, without named failpoints.
+//! 1. A *baseline* simulation runs the scenario without a fault, and logs all disk operations.
+//! 2. The scenario is repeated with a fault at one of those operations. The cluster must recover and lose nothing.
+//!
+//! Simulations with the same seed are identical up to the fault. Repeating step 2 for each disk operation therefore
+//! covers every point at which a leader, a follower or the new member can crash during the replacement. The product
+//! code needs no named failpoints for this.
 
 use std::collections::BTreeMap;
 

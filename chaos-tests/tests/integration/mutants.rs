@@ -1,8 +1,10 @@
-//! Mutation tests: the simulation must detect every mutant, or else a passing run proves nothing.
+//! Mutation tests: check that the simulation detects bugs, because otherwise a passing simulation proves nothing.
 //!
-//! Each mutant is a deliberate bug that breaks one rule of the product (`strongroom_platform::mutant`). Plans tuned to
-//! the mutant run with successive seeds until an invariant is violated, a member panics, or the cluster fails to
-//! recover. The same plans must pass with the mutant disabled, which rules out false positives.
+//! A *mutant* is a deliberate bug that breaks one rule of the product (`strongroom_platform::mutant`). Each mutant has
+//! *plans*: simulation settings that are tuned to expose it. The plans run with successive seeds until an invariant is
+//! violated, a member panics, or the cluster fails to recover. Every mutant must be detected in this way.
+//!
+//! The same plans must pass with the mutant disabled, which rules out false positives.
 
 use strongroom_chaos_tests::invariants::InvariantViolation;
 use strongroom_chaos_tests::sites;

@@ -1,8 +1,11 @@
-//! Fault sweeps: each injects a fault at every possible point of the same small installation, one point at a time.
+//! Fault sweeps: check that no media, disk or process fault causes a wrong restore.
 //!
-//! No media, disk or process fault may cause a wrong restore: whatever can be read equals what was backed up, and
-//! everything acknowledged can be read unless its own bytes were corrupted. Each sweep prints the number of points and
-//! their outcomes; `docs/design/testing.md` lists the sweeps.
+//! A *sweep* injects a fault at every possible point of the same small installation, one point at a time. Afterwards:
+//!
+//! - Any data that can be read must equal what was backed up.
+//! - All data that was acknowledged as stored must be readable, unless the fault corrupted that data's own bytes.
+//!
+//! Each sweep prints the number of points and their outcomes; `docs/design/testing.md` lists the sweeps.
 
 #![expect(
     clippy::unwrap_used,

@@ -20,7 +20,7 @@ pub(super) fn run(verb: &SetVerb, app: &App) -> Result<Exit, Failure> {
             );
         }
         SetVerb::Rm(it) => {
-            show_change(&app.output, &recovery_sets::remove(&app.at(&it.asked.cluster), &it.name, it.asked.plan)?)
+            show_change(&app.output, &recovery_sets::remove(&app.at(&it.asked.cluster), &it.name, it.asked.plan)?);
         }
         SetVerb::Ls(options) => ls(options, app)?,
     }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use strongroom_backup::capture::anomaly;
 use strongroom_backup::capture::comparison::{Anomaly, Comparison};
 use strongroom_backup::capture::scan::{self, Scan};
 use strongroom_connector::server_clock::ServerClock;

@@ -5,11 +5,9 @@ use strongroom_model::failure::Failure;
 use strongroom_node::new_source::{SourceAddition, SourceChanges, SourceSettings};
 use strongroom_node::readopt::{self, ReadoptReport};
 use strongroom_operations::govern::policy::format::summary;
-use strongroom_operations::installation::coordinator::Coordinator;
 use strongroom_operations::installation::stored_policy::KeyChange;
 use strongroom_operations::installation::write_login;
 use strongroom_operations::read::profiles::{is_masking, with_masking};
-use strongroom_operations::sources::write_login_change::WriteLoginUpdate;
 
 use strongroom_operations::sources::remove::Removal;
 use strongroom_operations::sources::set::{ConnectionUpdate, SourceChange, SourcePlan, SourceUpdate, StandbyUpdate};

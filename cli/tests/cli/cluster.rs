@@ -18,7 +18,7 @@ use crate::harness::{Place, files_below, holding, metrics, sample, stands_in, un
 use crate::support::daemons::Daemons;
 
 /// A group of one member, two depots, and an agent that protects a sample CMDB.
-fn installed() -> Site {
+pub(crate) fn installed() -> Site {
     let place = Arc::new(Place::empty());
     sample(&place);
     let daemons = Daemons::found(Arc::clone(&place), "m0");

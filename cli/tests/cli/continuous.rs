@@ -1,6 +1,6 @@
 //! Continuous sources: the journal and point-in-time recovery, on real servers.
 
-mod database;
+pub(crate) mod database;
 mod depots;
 mod fixture;
 mod follower;

@@ -45,7 +45,7 @@ fn people(json: &str) -> String {
 const DOOR_CODE: &str = r"--mask-pattern=planted\d";
 
 /// A room with the source `people` and one snapshot of it.
-fn backed_up(place: Place, url: &str, options: &[&str]) -> Place {
+pub(crate) fn backed_up(place: Place, url: &str, options: &[&str]) -> Place {
     std::fs::write(place.path("people.toml"), PROFILE).unwrap();
     place.run(&["init"]).done();
     place.run(&[&["source", "add", "people", url], options].concat()).done();
@@ -60,7 +60,7 @@ fn sqlite(options: &[&str]) -> Place {
     backed_up(place, &url, options)
 }
 
-fn query_sqlite(place: &Place, file: &str, sql: &str) -> String {
+pub(crate) fn query_sqlite(place: &Place, file: &str, sql: &str) -> String {
     let connection = rusqlite::Connection::open(place.path(file)).unwrap();
     connection.query_row(&format!("SELECT CAST(({sql}) AS text)"), [], |row| row.get(0)).unwrap()
 }

@@ -5,7 +5,7 @@ mod checks;
 mod cluster;
 mod deletions;
 mod fixture;
-mod postgres;
+pub(crate) mod postgres;
 mod reverts;
 mod side_effects;
 mod type_changes;

@@ -5,7 +5,7 @@
 mod console;
 mod controls;
 mod fixture;
-mod golden;
+pub(crate) mod golden;
 mod history;
 mod installations;
 mod interface;

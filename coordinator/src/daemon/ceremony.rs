@@ -1,18 +1,17 @@
-//! `coordinator issuer …`: signing with the offline root key.
+//! `coordinator issuer …`: signs certificates with the *root key*, the offline key of the cluster's root certificate.
 //!
-//! A member's issuer is created in three steps: the member writes a certificate signing request, the holder of the root
-//! key signs it, and the member combines the certificate with the issuer's private key. Each step reads and writes
-//! files; none uses the network.
+//! A member's issuer is created in three steps. Each step reads and writes files; none uses the network:
+//!
+//! 1. The member writes a certificate signing request.
+//! 2. The holder of the root key signs the request, which produces the issuer's certificate.
+//! 3. The member combines that certificate with the issuer's private key.
 //!
 //! This module also provides emergency access when no operator can log in: the holder of the root key issues an
-//! operator certificate. The root signs only issuers, so a temporary issuer is created for this one signature, and its
-//! key is dropped when the call returns:
+//! operator certificate that is valid for 12 hours. The root key signs only issuers, so it signs a temporary issuer,
+//! which in turn signs the operator certificate. The temporary issuer's key is dropped after this one signature.
 //!
-//! ```text
-//! root ──signs──► temporary issuer ──signs──► operator, for 12 h
-//! ```
-//!
-//! Such a certificate authenticates but does not authorise: a cluster accepts only operators that it has registered.
+//! An emergency certificate only proves the operator's identity. The cluster grants access only if that operator is
+//! already registered.
 
 use std::path::Path;
 
@@ -68,12 +67,12 @@ pub fn install(path: &Path, certificate_pem: &str) -> Result<(), DaemonError> {
     Ok(home.forget_pending(PENDING)?)
 }
 
-/// Signs an operator's certificate signing request; the private key is stored elsewhere. Also returns the requested id,
-/// for the holder of the root key to check.
+/// Issues an emergency certificate from an operator's certificate signing request. The operator's private key is stored
+/// elsewhere. Also returns the id that the request names, for the holder of the root key to check.
 ///
 /// The certificate is valid for 12 hours. The cluster has no record of it and will not renew it, so within that time
-/// the operator must get a regular certificate with a join token. The certificate grants access only if the id is
-/// registered and not on the deny-list.
+/// the operator must get a regular certificate with a join token. The emergency certificate grants access only if the
+/// id is registered and not on the deny-list.
 pub fn operator(
     root_pem: &str,
     request: &CertificateRequest,

@@ -1,25 +1,27 @@
 //! A member's wall clock: the machine's time, unless a majority of voters disagrees with it.
 //!
 //! Certificates expire by the wall clock, which may be wrong by years or jump while a process runs. A member that
-//! trusted such a clock would reject all peers and close its open connections. Every reading therefore goes through
-//! this state machine:
+//! trusted such a clock would reject all peers and close its open connections. [`watch`] therefore polls the other
+//! voters for their times, and this module uses the answers to choose one of three states:
 //!
-//! ```text
-//!              jumps by more than a minute             a majority disagrees
-//! ┌─► Machine ──────────────────────────────► Jumped ─────────────────────────────► Majority ─┐
-//! │                                             │      (also from Machine, on a poll)         │
-//! └──────── a majority agrees, or no decision within ten seconds ◄────────────────────────────┘ agrees
-//! ```
+//! | state | time that the member uses |
+//! |---|---|
+//! | `Machine` | the machine's wall clock |
+//! | `Jumped` | the last reading before the machine's clock jumped, advanced by the monotonic clock |
+//! | `Majority` | the time on which a majority of voters agreed, advanced by the monotonic clock |
 //!
-//! This module chooses the time source; [`watch`] polls the peers. While no vote has confirmed or rejected a jump, or
-//! the majority disagrees with the machine, time advances from the last reading by the monotonic clock. A jump is
-//! measured from the last reading that was accepted by a vote or its timeout, so many small steps add up to one jump.
-//! Nothing persists across a restart. No guarantee of the cluster depends on this clock, because the replicated state
-//! uses cluster time.
+//! - `Machine` changes to `Jumped` when the machine's clock jumps by more than a minute.
+//! - Any state changes to `Machine` when a majority agrees with the machine's clock, and to `Majority` when a majority
+//!   disagrees.
+//! - `Jumped` also returns to `Machine` if no majority decides within ten seconds.
 //!
-//! **A peer's time is ignored if it is earlier than the start of validity of this member's own certificate.** The poll
-//! accepts expired peer certificates, so an attacker who has the key of a long-expired issuer can answer too. This rule
-//! stops the attacker from setting the clock back by more than the lifetime of one certificate.
+//! A jump is measured from the last reading that was accepted, either by a majority or through that timeout. Many small
+//! steps therefore add up to one jump. Nothing persists across a restart. No guarantee of the cluster depends on this
+//! clock, because the replicated state uses cluster time.
+//!
+//! **A peer's time is ignored if this member's own certificate was not yet valid at that time.** The poll accepts
+//! expired peer certificates, so an attacker who has the key of a long-expired issuer can answer too. Ignoring such
+//! early times stops the attacker from setting the clock back by more than the lifetime of one certificate.
 
 mod vote;
 pub mod watch;
@@ -112,8 +114,9 @@ impl MemberClock {
     /// Confirms or corrects this member's clock from the times that the other voters report. The count `voters`
     /// includes this member if it is a voter.
     ///
-    /// If no majority of the uncorrected machine clocks agrees, the vote uses the peers' corrected times instead. Those
-    /// times continue from readings taken before the machine clocks went wrong.
+    /// Each peer reports two times: its machine's clock, and the corrected time that it actually uses. The vote
+    /// compares the machine clocks first. If no majority of them agrees, it compares the corrected times, which count
+    /// forward from readings taken before the machine clocks went wrong.
     fn apply_vote(&self, voters: usize, is_voter: bool, peer_times: &[PeerTime]) -> VoteResult {
         self.wall();
         let (at, wall) = (self.machine.monotonic(), self.machine.wall());

@@ -1,14 +1,16 @@
-//! The leader's task that adds registered members to the Raft group.
+//! The leader's task that turns newly registered members into voters.
 //!
-//! The task compares the members registered in the cluster's state with the Raft configuration and performs the next
-//! missing step, so a new leader continues wherever the old one stopped. The task's only state is how long each learner
-//! has been unresponsive. Each new leader counts that time from zero on the monotonic clock. The state machine itself
-//! puts removed members on the deny-list.
+//! Joining with a token only registers a member in the cluster's state. This task compares the registered members with
+//! Raft's list of voters and learners, and performs the next missing step. A new leader therefore continues wherever
+//! the old one stopped. The steps for one member:
 //!
 //! ```text
 //! registered by a token ──► learner ──► caught up ──► voter
 //!                              └──► unresponsive for an hour ──► removed, and denied
 //! ```
+//!
+//! The task remembers only how long each learner has been unresponsive. Each new leader counts that time from zero on
+//! the monotonic clock. The state machine, not this task, denies a removed member by putting it on the deny-list.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

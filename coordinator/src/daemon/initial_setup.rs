@@ -1,8 +1,12 @@
-//! Initial setup of a member before it is reachable: its keys and its first Raft log entries.
+//! Creates a member's keys and first Raft log entries, before the member is reachable over the network.
 //!
-//! Used when bootstrapping a cluster, converting a room's member into a daemon, and forcing a new cluster. The root CA
-//! signs the member's issuer, which then signs certificates for the member and its operator. The member then runs
-//! briefly, alone and without a socket, so that its initial state goes through the log like every later change.
+//! Three operations use this setup: bootstrapping a cluster, converting a room's member into a daemon, and forcing a
+//! new cluster. The steps are:
+//!
+//! 1. The root CA signs the member's issuer.
+//! 2. The issuer signs certificates for the member and its operator.
+//! 3. The member runs briefly, alone and without a socket, so that its initial state goes through the log like every
+//!    later change.
 
 use std::sync::Arc;
 use std::time::Duration;

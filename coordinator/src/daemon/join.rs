@@ -1,10 +1,14 @@
-//! `coordinator join`: creates a member from a directory and a join token.
+//! `coordinator join`: uses a join token to create a new member of an existing cluster. The steps are:
 //!
-//! The steps, in order: trust the root certificate that the token pins; create the data directory and member id;
-//! generate the key and store it until its certificate arrives; redeem the token with a certificate request for that
-//! id; write `config.toml`. An interrupted join can be repeated in the same directory while the token is valid, and
-//! reuses the id and key. Once the token has expired, the cluster no longer accepts the id, so the directory must be
-//! emptied to join as a new member.
+//! 1. Trust the root certificate that the token pins.
+//! 2. Create the data directory and the member id.
+//! 3. Generate the member's key, and store it until its certificate arrives.
+//! 4. Send the token to the cluster, with a certificate request for the member id.
+//! 5. Write `config.toml`.
+//!
+//! While the token is valid, an interrupted join can be repeated in the same directory, and reuses the id and key. Once
+//! the token has expired, the cluster no longer accepts the id. The directory must then be emptied to join as a new
+//! member.
 
 use std::path::Path;
 

@@ -1,9 +1,11 @@
 //! The daemon process: its runtime, its signals and the output of its commands.
 //!
-//! A panic on any thread aborts the process, and the next process reopens the member from disk. There are two
-//! exceptions. First, redb panics on a corrupt state file; such a panic is not a bug, and the caller receives it as an
-//! error. Second, a web console in the same process catches the panics of its own threads, which access the member only
-//! as clients.
+//! A panic on any thread aborts the process, and the next process reopens the member from disk. Two kinds of panic are
+//! caught instead:
+//!
+//! - redb, the database that stores the member's state, panics if its file is corrupt. That is not a bug, so the caller
+//!   receives an error.
+//! - A web console in the same process catches the panics of its own threads, which access the member only as clients.
 
 use std::path::Path;
 

@@ -1,13 +1,16 @@
-//! `coordinator recover`: forces a new cluster (a new cluster epoch) by creating its first member from the old
-//! cluster's surviving state.
+//! `coordinator recover`: replaces a failed cluster with a new one (a new *cluster epoch*), whose first member is
+//! created from the old cluster's surviving state. The old state is only read.
 //!
-//! All validation against the old state happens before anything is written. The member is created next, then its keys
-//! and certificates, for which the root key is needed. The member then runs briefly, alone and without a socket, to
-//! record its certificates. `config.toml` is written last: a directory without it is incomplete and must be emptied
-//! before a retry. The old state is only read.
+//! The steps are:
 //!
-//! The first operator of the new cluster must be registered in the old state, and gets a new certificate for the same
-//! id. Members of the old cluster can never be part of the new cluster: their hosts join again from empty directories.
+//! 1. Run all checks against the old state, before anything is written.
+//! 2. Create the member.
+//! 3. Create its keys and certificates. This needs the root CA's key.
+//! 4. Run the member briefly, alone and without a socket, to record its certificates.
+//! 5. Write `config.toml`. A directory without this file is incomplete, and must be emptied before a retry.
+//!
+//! The new cluster's first operator must already be registered in the old state, and gets a new certificate for the
+//! same id. Old members can never be part of the new cluster: their hosts join again from empty directories.
 
 use std::path::Path;
 

@@ -1,10 +1,13 @@
 //! Renews this member's certificate once half of its lifetime has passed.
 //!
-//! A member with an issuer signs its own certificate, which the cluster records like any other certificate. A member
-//! without an issuer sends a request to another member. A member also asks the others if its issuer has expired or
-//! would expire before the new certificate. If no other member signs, the member falls back to issuing itself a shorter
-//! certificate, which expires with the issuer. The `issuer` module warns of an issuer's expiry weeks ahead. The new key
-//! is generated locally, and the key and certificates are written together before use.
+//! Who signs the new certificate depends on this member's issuer:
+//!
+//! - With an issuer that outlasts the new certificate, the member signs. The cluster records the certificate as usual.
+//! - With no issuer, or one that has expired or would expire first, the member asks another member to sign.
+//! - If no other member signs, the member falls back to its own issuer. The certificate then expires with that issuer.
+//!
+//! The new key is generated locally. The key and certificates are written to disk together before they are used. The
+//! `issuer` module warns of an issuer's expiry weeks ahead.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,22 +1,27 @@
-//! Detects and handles corruption of a member's state.
+//! Detects corruption of a member's state, which is stored as rows in a redb database file.
 //!
-//! ```text
-//! a row fails its checksum when it is read ─────┐
-//! redb finds its file corrupt ──────────────────┼─► quarantine: the member stops, and the others still have the state
-//! a scan of the rows does not match the digest ─┘
-//! ```
+//! A member with a corrupt state is *quarantined*: it stops for good, and the other members still have the state. The
+//! corrupt state is thus never used further, sent to a peer or reopened in a crash loop. There are three signs:
 //!
-//! A corrupt state is never used further, sent to a peer or reopened in a crash loop. An incremental integrity scan
-//! finds corruption in rows that are never read. An error of the environment (a permission, a full disk, a transient
-//! I/O error) is not corruption, and stops the member without quarantine.
+//! - A row fails its checksum when it is read.
+//! - redb reports that its file is corrupt.
+//! - An incremental scan finds that the rows do not match their stored digest. This covers rows that nothing else
+//!   reads.
 //!
-//! **A corrupt copy** of the state file, made for a Raft snapshot, does not prove that the original is corrupt. Such a
-//! copy triggers a full scan without pauses. If the scan finds nothing but the next copy is corrupt too, the state
-//! counts as corrupt, because redb caches pages and the scan may never have read the file.
+//! An error of the environment (a missing permission, a full disk, a transient I/O error) is not corruption. It stops
+//! the member without quarantine.
 //!
-//! **A sole voter** is not quarantined for corruption that it can work around, since no other replica exists. It logs
-//! the corruption once, stops scanning, sends no Raft snapshots and promotes no learner. It also rejects any request
-//! that needs a corrupt row, because replaying the request's log entry would make every start fail.
+//! **A corrupt copy.** The state file is copied to make a Raft snapshot. A corrupt copy does not prove that the
+//! original is corrupt, so it only triggers a full scan without pauses. That scan may miss the corruption, because redb
+//! may serve it from cached pages. So if the next copy is corrupt too, the state counts as corrupt even after a clean
+//! scan.
+//!
+//! **A sole voter** has the only replica, so it is not quarantined for corruption that it can work around. Instead:
+//!
+//! - It logs the corruption once, and stops scanning.
+//! - It sends no Raft snapshots and promotes no learner.
+//! - It rejects any request that needs a corrupt row. Once in the Raft log, such a request would be replayed at every
+//!   start, and make the start fail.
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
-//! Flushes the applied state to the state store, and compacts the log.
+//! Flushes the state's changes from memory to the state store, and then removes (compacts) the flushed log entries.
 //!
-//! Decides when a flush starts, and how large the backlog of unflushed changes may grow before new proposals are
-//! rejected. If the disk is full, the flush is retried and the unflushed rows stay readable meanwhile. The commit index
-//! is durable in the log before the state is flushed up to that index, and only flushed entries are compacted.
+//! This module decides when a flush starts. It also limits the backlog of unflushed changes: above the limit, new
+//! proposals are rejected. If the disk is full, the flush is retried, and the unflushed rows stay readable meanwhile.
+//!
+//! Before a flush, the log writes its commit index to disk, so that a crash can't leave the state ahead of that index.
 
 use std::sync::Arc;
 

@@ -1,8 +1,10 @@
-//! Forces a new cluster: creates the first member of a new cluster epoch after the loss of the quorum or of all disks.
+//! Creates the first member of a cluster that replaces one that has lost its quorum or all its disks.
 //!
-//! As in a bootstrap, the state is written first, then the identity, then the log, so a crash leaves a reusable
-//! directory without a member. The old state is never modified. The member gets a new id, because the old ids have cast
-//! votes and acknowledged entries. The epoch is incremented, so that all messages from the old cluster are ignored.
+//! As in a bootstrap, the state is written first, then the identity file, then the log. A member exists only once its
+//! log does, so a crash before that leaves a reusable directory. The old state is never modified.
+//!
+//! The member gets a new id, because the old ids have cast votes and acknowledged entries. The *cluster epoch*, which
+//! counts these replacements, is incremented so that all messages from the old cluster are ignored.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! A member's identity file.
 //!
-//! `member.json` stores the cluster, the member's id and its latest boot number. The id is generated when the directory
-//! is created. If the log is lost, no new log is created under the same id: the member must be replaced by a member
-//! with a new id.
+//! `member.json` stores the ids of the cluster and the member, and the *boot number*, which counts the member's starts.
+//! The member's id is generated when its directory is created. If the Raft log is lost, no new log is created under the
+//! same id: the member must be replaced by a member with a new id.
 
 use std::sync::Arc;
 

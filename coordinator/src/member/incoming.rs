@@ -1,13 +1,14 @@
-//! Receives a Raft snapshot from another member.
+//! Receives and verifies a Raft snapshot, which is a full copy of another member's state.
 //!
-//! ```text
-//! envelope ─ begin ─► bytes, hashed as they arrive ─ stage ─► rows, one by one ─► a new local database ─► Staged
-//! ```
+//! Received data is never opened as a database. It passes through these steps instead:
 //!
-//! Received data is never opened as a database. Its rows are read in the portable format, with size and order checks,
-//! and written to a file that this member creates. The rows' digest is computed along the way, and the snapshot reaches
-//! Raft only if that digest matches the digest in the envelope. The files are removed when their handles are dropped,
-//! so a rejected snapshot leaves nothing behind.
+//! 1. `begin` takes the *envelope*, the message that announces the snapshot and its digest.
+//! 2. The snapshot's bytes are stored and hashed as they arrive.
+//! 3. `stage` decodes them into rows (see the `portable` module), and checks the rows' sizes and order. It writes the
+//!    rows to a new local database, and computes their digest.
+//! 4. The result, `Staged`, reaches Raft only if that digest matches the one in the envelope.
+//!
+//! The files are removed when their handles are dropped, so a rejected snapshot leaves nothing behind.
 
 use std::io::{self, Read};
 use std::sync::Arc;

@@ -1,13 +1,16 @@
-//! Converts (packs) a copy of the state file into the Raft snapshot format that is sent to other members.
+//! Converts (packs) a copy of the state file into a Raft snapshot that can be sent to other members.
+//!
+//! The layout of a Raft snapshot:
 //!
 //! ```text
-//! magic      16   "strongroom-moved"
-//! version    1    1
-//! rows            to the end, in the portable format
+//! field     bytes      content
+//! magic     16         "strongroom-moved"
+//! version   1          the number 1
+//! rows      the rest   the state's rows, encoded by the `portable` module
 //! ```
 //!
-//! The rows' digest is computed as they are written. A copy that does not match the stored digest is never sent to
-//! another member, and the resulting error means that this member's state may be corrupt.
+//! The rows' digest is computed as they are written, and compared with the digest stored with the state. If the two
+//! differ, the snapshot is never sent. The resulting error means that this member's state may be corrupt.
 
 use std::io::{self, Write};
 use std::sync::Weak;

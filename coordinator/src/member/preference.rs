@@ -1,23 +1,25 @@
-//! Chooses the leader when operators have configured preferred regions.
+//! Decides when to transfer leadership to a region that the operators prefer. The caller performs the transfer.
 //!
-//! This module only decides; the caller performs the transfer. Leadership moves to a voter in a more preferred region
-//! on two conditions. The voter must have been active and caught up for the waiting period (`preference_ticks`), apart
-//! from brief lapses. The leader must have led for twice that period (the *minimum tenure*). A transfer starts a new
-//! leader term, and a failed transfer restarts the tenure, so two transfers are always at least the minimum tenure
-//! apart. Time is counted in the leader's ticks, so like cluster time it stops while there is no leader. No transfer
-//! happens during a membership change.
+//! Leadership moves to a voter in a more preferred region when all of these conditions hold:
 //!
-//! **A flapping region** is subject to exponential backoff. Its waiting period doubles, up to `DOUBLINGS_MAX` times,
-//! when a transfer to it fails, or when it loses leadership to a less preferred region before it has led for
-//! `STABLE_FACTOR` times the minimum tenure. Each time the region does lead for that long, its waiting period is
-//! halved. Every running member observes the leader and tracks the backoff, so it does not matter which member leads
-//! next. The backoff is kept in memory, and a restart resets it.
+//! - The voter has been active and caught up for the *waiting period* (initially `preference_ticks`). Brief lapses are
+//!   tolerated, but a longer lag restarts the wait.
+//! - The leader has led for the *minimum tenure*, which is twice the waiting period.
+//! - No membership change is in progress.
 //!
-//! ```text
-//! better voter is caught up ──(waiting period)──► and the minimum tenure has passed ──► transfer
-//!       ▲                 │                                                                │
-//!       └── it lags ◄─────┘                                        count restarts ◄────────┘
-//! ```
+//! The count restarts after every transfer, whether it fails or starts a new leader term. Two transfers are therefore
+//! always at least the minimum tenure apart. Time is counted in ticks of the leader's timer, so like cluster time it
+//! stops while there is no leader.
+//!
+//! **Backoff.** A region that can't keep leadership must wait longer for it. A region counts as *stable* once it has
+//! led for `STABLE_FACTOR` times the minimum tenure. Its waiting period changes as follows:
+//!
+//! - It doubles when a transfer to the region fails.
+//! - It doubles when the region loses leadership to a less preferred region before becoming stable.
+//! - It is halved each time the region leads for long enough to count as stable.
+//!
+//! The period doubles at most `DOUBLINGS_MAX` times. Every running member observes the leader and tracks the backoff,
+//! so it does not matter which member leads next. The backoff is kept in memory, and a restart resets it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,10 @@
 //! Linearizable reads, which must see everything acknowledged before them.
 //!
-//! Waiting reads are batched into one Raft read-index request, and served once the state has applied the returned
-//! index. A request from another term is dropped regardless of its result, because leadership may have changed in
-//! between. The `raft` crate drops requests silently, so read-index requests also have a timeout.
+//! The leader makes one Raft *read-index request* for each batch of waiting reads. That request confirms its leadership
+//! and returns its commit index. The reads are served once the state machine has applied the log up to that index.
+//!
+//! A request made in another term is dropped regardless of its result, because leadership may have changed since.
+//! Requests also have a timeout, because the `raft` crate can drop them silently.
 
 use std::collections::BTreeMap;
 

@@ -1,28 +1,30 @@
-//! Enforces two rules on the leader: the cross-region commit rule, which requires an entry to be stored in two regions
-//! before it commits, and the preferred leader region.
+//! Enforces two region settings on the leader: the preferred leader region, and the cross-region *commit rule*. That
+//! rule requires a log entry to be stored in two regions before the entry commits.
 //!
-//! The rules are cached, and reread only when they or the members change. The commit rule in force is the rule in the
-//! applied state. Therefore, if the voters span several regions or a membership change is pending, a new leader accepts
-//! no proposals and serves no reads until it has applied all entries committed before its term. Reads also wait until
-//! everything they would see is replicated across regions, because a leader that did not know the rule yet may have
-//! committed entries by a simple majority.
+//! The settings come from the applied state. They are cached, and reread only when they or the members change. This
+//! module persists nothing: after a crash, it derives everything from the log and the applied state.
 //!
-//! **Turning the rule off** (a *waiver*) can't wait for unreachable regions. The command is proposed even if the
-//! leader's backlog is full. It takes effect as soon as *a majority has stored the command itself*, and also covers all
-//! pending entries before it. This is safe, and does no more than the operator requested:
+//! **A new leader** may not know the current rule until it has applied all entries committed before its term. This
+//! matters if the voters span several regions or a membership change is pending. In those cases, the leader accepts no
+//! proposals and serves no reads until it has applied those entries.
 //!
-//! - Earlier pending entries commit together with the command, never before it. So an entry stored in only one region
-//!   is not acknowledged until a majority has the command that allows it, and no election can lose the command after
-//!   that. If the leader fails before that, nothing has been committed.
-//! - The command is honoured only if it can't be rejected when it is applied:
-//!   [`pending_rule`](crate::state::pending_rule) evaluates the pending commands before it. A rejected command is never
-//!   in effect, not even briefly.
-//! - A leader uses the commands in its own log, whichever leader proposed them. A new leader finds its predecessor's
-//!   commands, committed or not, and continues from there. Such a command may take effect late, like any request
-//!   answered *unknown*. Committing it needs an entry of the new leader's own term, as Raft requires (Ongaro §3.6.2).
-//! - Elections need a majority under any rule, so they never lose an entry that a majority has committed.
+//! A leader that did not know the rule yet may have committed entries within one region. Reads therefore also wait
+//! until everything that they would see is replicated across regions.
 //!
-//! Nothing here is persisted: after a crash, all of it is derived from the log and the applied state.
+//! **A waiver** is a command that turns the rule off. It must work while regions are unreachable, so it is proposed
+//! even if the leader's backlog is full. It takes effect as soon as a majority has stored it, and also exempts all
+//! uncommitted entries before it. This is safe, and does no more than the operator requested:
+//!
+//! - Those earlier entries commit together with the waiver, never before it. So an entry stored in only one region is
+//!   acknowledged only once a majority has the waiver, and no election can lose the waiver after that. If the leader
+//!   fails sooner, nothing has been committed.
+//! - A waiver takes effect only if the state machine is certain to accept it. To predict that,
+//!   [`pending_rule`](crate::state::pending_rule) evaluates the unapplied commands that precede the waiver. A rejected
+//!   waiver is never in effect, not even briefly.
+//! - A new leader honours the waivers that earlier leaders left in its log, committed or not. A waiver may thus take
+//!   effect late, like any request whose client was told that the outcome is unknown. The new leader commits it only
+//!   together with an entry of its own term, as Raft requires (Ongaro's Raft thesis, §3.6.2).
+//! - Elections need a majority whether the rule is on or off, so they never lose a committed entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;

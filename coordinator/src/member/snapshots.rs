@@ -1,13 +1,14 @@
-//! Outgoing and incoming Raft snapshots.
+//! Sends and installs Raft snapshots.
 //!
-//! ```text
-//! needed ─► copied between two flushes ─► packed and verified, while flushes continue ─► offered ─► sent
-//! ```
+//! A member may need log entries that the leader has already discarded. The leader then sends it a *Raft snapshot*,
+//! which is a copy of the whole state:
 //!
-//! A leader sends a copy of its state file to members that need log entries that it has already compacted. The receiver
-//! stages that snapshot in a temporary file. The state file is copied between two flushes, because redb modifies its
-//! file in place. An incoming snapshot is verified before Raft sees it, and writing one frame to the Raft log switches
-//! to the new state atomically.
+//! 1. The leader copies its state file. The database (redb) modifies that file in place, so no changes are flushed to
+//!    it during the copy.
+//! 2. Flushes resume, while the leader converts the copy to the snapshot format and verifies it.
+//! 3. The leader offers the snapshot to Raft, and then sends it.
+//! 4. The receiver stores the snapshot in a temporary file, and verifies it before passing it to Raft.
+//! 5. The receiver switches to the new state atomically, with a single write to its Raft log.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

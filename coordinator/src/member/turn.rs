@@ -1,7 +1,7 @@
-//! Applies one iteration of the Raft Ready loop to the member.
+//! Handles one batch of Raft's output for the member: outgoing messages and newly committed log entries.
 //!
-//! The Raft node calls this handler, which sends messages immediately, applies entries to the state in order, and
-//! answers the requests that wait for them.
+//! `Group`, which runs Raft, calls this handler. The handler sends the messages immediately, applies the entries to the
+//! state in order, and answers the requests that wait for those entries.
 
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::durable::clear_temporaries;

@@ -1,13 +1,17 @@
-//! Cross-region commit: an entry commits only when it is stored in two regions.
+//! The cross-region commit rule: a log entry commits only when it is stored in two regions.
 //!
-//! This uses the `raft` crate's group commit, with one commit group per region. For each half of a joint configuration,
-//! the commit index is the highest index stored on a majority and in two groups. If all voters are in one group, it is
-//! the majority's index. If a voter has no group and there are not two other groups, it is the lowest index of any
-//! voter. The rule always requires at least a majority, so an election never loses a committed entry.
+//! The `raft` crate can sort voters into *commit groups*. This module uses one per region. An entry then commits:
 //!
-//! **Turning the rule off** makes the crate immediately commit everything that a majority has. So the rule is turned
-//! off only when a majority has stored both the command that turns it off and an entry of the leader's term
-//! ([`Group::majority_has`]). No pending entry then commits before the command does.
+//! - if the voters span two or more groups, once it is stored on a majority and in two groups;
+//! - if all voters are in the same group, once it is stored on a majority;
+//! - otherwise (some voter has no group), once it is stored on every voter.
+//!
+//! Each case needs at least a majority, so an election never loses a committed entry. During a membership change, the
+//! old and the new set of voters must each meet the condition.
+//!
+//! **Turning the rule off** makes the crate immediately commit everything that a majority has stored. Those entries
+//! must not commit before the command that turns the rule off. The leader therefore waits until a majority has stored
+//! both that command and an entry of the leader's own term ([`Group::majority_has`]).
 //!
 //! Commit groups are kept in memory, and a newly added voter has none. A member reassigns all commit groups whenever it
 //! becomes the leader, the membership changes, or a member's region changes.

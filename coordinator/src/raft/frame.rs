@@ -1,23 +1,28 @@
-//! The format of a log frame, which holds what one Ready iteration must make durable in a single write.
+//! The format of a *frame*: one batch of Raft's changes, appended to the log file in a single write.
 //!
-//! A frame starts at a sector boundary and fills whole sectors, so an append never touches a sector that holds
-//! acknowledged data. All numbers are big-endian, unless marked as varints.
+//! A frame starts at a sector boundary and is padded with zeros to whole sectors, so an append never touches a sector
+//! that holds acknowledged data. The layout of a frame, with big-endian numbers:
 //!
 //! ```text
-//!  0        4        8                16       20       24               payload_len
-//! ┌────────┬────────┬────────────────┬────────┬────────┬────────────────────────┬─────────┐
-//! │ "SRL1" │ length │    sequence    │  prev  │  crc   │        payload         │ zeros … │
-//! └────────┴────────┴────────────────┴────────┴────────┴────────────────────────┴─────────┘
-//!
-//! payload   flags ‖ [hard state] ‖ [floor] ‖ [entries]
-//! hard      varint term ‖ varint vote (0 for none) ‖ varint commit
-//! floor     varint index ‖ varint term ‖ varint generation       entries up to the index are in the state
-//! entries   varint first index ‖ varint count ‖ count × (varint term ‖ kind ‖ context ‖ data)
+//! offset  bytes   field     content
+//! 0       4       magic     "SRL1"
+//! 4       4       length    the payload's size
+//! 8       8       sequence  the previous frame's sequence number plus one
+//! 16      4       prev      the previous frame's crc, which links the frames into a chain
+//! 20      4       crc       CRC-32C of the log's identity, the frame's location, length, sequence, prev and payload
+//! 24      length  payload   a byte of flags, then each of the parts below whose flag is set
 //! ```
 //!
-//! `crc` is CRC-32C over the log's identity, the frame's address (segment and offset), the header's other fields and
-//! the payload, so a misplaced frame or another member's frame fails verification. `prev` is the previous frame's
-//! `crc`, so the frames form a chain.
+//! The location is the log file's number and the frame's offset in that file. A misplaced frame or another member's
+//! frame therefore fails its checksum. The payload's parts, in which all fields but `kind`, `context` and `data` are
+//! varints:
+//!
+//! ```text
+//! part     fields                                                   meaning
+//! hard     term, vote (0 for none), commit index                    Raft's persistent state
+//! floor    index, term, generation                                  state file `generation` covers the log to `index`
+//! entries  first index, count, count × (term, kind, context, data)  new log entries
+//! ```
 
 use raft::eraftpb::{Entry, EntryType};
 use strongroom_core::codec::{Malformed, Reader, put_bytes, put_varint};

@@ -1,7 +1,8 @@
-//! One member of the Raft group: the `raft` crate's node, its log on disk, and the Ready loop that connects them.
+//! Runs Raft for one member, by connecting the `raft` crate's protocol logic to the log on disk.
 //!
-//! Effects go to a [`Handler`] as they occur, so a leader sends its messages before it writes to its own disk. The
-//! content of entries is opaque to this module.
+//! The crate returns batches of writes, messages and committed entries, which `Group` processes in a loop. Each effect
+//! goes to a [`Handler`] immediately, so a leader can send its messages before it writes to its own disk. The content
+//! of entries is opaque to this module.
 //!
 //! After an error the `Group` must not be used again: the member must stop and be reopened from disk.
 

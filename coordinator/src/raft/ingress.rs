@@ -96,9 +96,10 @@ fn check_append(message: &Message) -> Result<(), Verdict> {
 /// Checks whether a heartbeat shows that this member has lost log entries. A heartbeat's commit index never exceeds
 /// what this member has acknowledged, so a commit index beyond the end of the log proves a loss.
 ///
-/// If the sender is not yet known as the leader, the commit index is lowered instead, so that the heartbeat only
-/// announces the leader. A restarted member has no other way to learn of an idle leader, which sends no appends. The
-/// next heartbeat then detects the loss.
+/// The loss is reported only if this member already knows the sender as its leader. Otherwise the heartbeat is accepted
+/// with a lowered commit index, so that it only announces the leader. The next heartbeat then reveals the loss. The
+/// first one can't simply be dropped: an idle leader sends nothing else from which a restarted member could learn who
+/// leads.
 fn check_heartbeat(message: &mut Message, raft: &Raft<LogCache>) -> Result<(), Verdict> {
     let last = raft.raft_log.last_index();
     if message.commit <= last || message.term < raft.term {

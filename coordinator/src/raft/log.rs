@@ -1,26 +1,31 @@
-//! The log on disk: segments of frames, and the *register*, a small file that records the newest frame known to be
-//! durable.
+//! Stores the Raft log on disk, in the member's `log/` directory.
 //!
-//! The files are in the member's `log/` directory. One Ready iteration is one frame, one write and one fdatasync.
-//! Segments are filled with zeros before use, so that a sync writes no metadata.
+//! Each batch of Raft's changes is appended as one numbered *frame*, with one write and one fdatasync. The frames are
+//! stored in *segment* files, which are filled with zeros before use so that a sync writes no metadata. A small file,
+//! the *register*, records the newest frame known to be durable. An example directory:
 //!
 //! ```text
-//! log/0000000000000007.seg   frames 4711 … 5120      removed once all its entries are compacted
-//! log/0000000000000008.seg   frames 5121 … 5130      the active segment; zeros after the last frame
-//! log/0000000000000009.seg                           the spare segment: zeros, ready for use
-//! log/register               the sequence number of a frame that is known to be durable, in two slots
+//! file                       content              notes
+//! log/0000000000000007.seg   frames 4711 … 5120   removed once all its entries are compacted
+//! log/0000000000000008.seg   frames 5121 … 5130   the active segment; zeros after the last frame
+//! log/0000000000000009.seg   zeros                the spare segment, ready for use
+//! log/register               a frame's number     has two slots, which are written alternately
 //! ```
 //!
-//! **Torn write or corruption.** A frame is written only after the previous one is durable. So an invalid last frame is
-//! an interrupted write that was never acknowledged, and it is dropped. An invalid frame was acknowledged if a later
-//! frame is valid, or if the register holds its sequence number or a higher one. The member has then lost acknowledged
-//! data, and [`LogError::Damaged`] prevents its member id from being used again. The register is written when the log
-//! becomes idle, so corruption of a last frame written within one tick of a crash is treated as a torn write.
-//! (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, explain why the two can't be
-//! told apart locally.)
+//! **Torn write or corruption.** A frame is written only after the previous one is durable, so a crash can tear only
+//! the last frame. An invalid frame found at startup is therefore handled in one of two ways:
 //!
-//! **After a failed write or sync**, the frame's state is unknown. The log must not be written again, and the member
-//! must stop.
+//! - If a later frame is valid, or the register names this frame or a later one, the frame must have been durable
+//!   before it was corrupted. The member has lost acknowledged data, and [`LogError::Damaged`] prevents its id from
+//!   being used again.
+//! - Otherwise the frame counts as a torn write that was never acknowledged, and is dropped.
+//!
+//! The register is updated when the log becomes idle, so it may miss a last frame written within one timer tick of a
+//! crash. Corruption of that frame is treated as a torn write. (Alagappan et al., "Protocol-Aware Recovery for
+//! Consensus-Based Storage", FAST 2018, explain why the two can't be told apart locally.)
+//!
+//! **After a failed write or sync**, the frame may or may not be on disk. The log must not be written again, and the
+//! member must stop.
 
 mod recover;
 mod register;

@@ -1,9 +1,10 @@
-//! Raft membership changes.
+//! Defines the allowed changes to Raft's membership, and their encoding.
 //!
-//! Defines the allowed changes and their encoding. Every change uses joint consensus (Ongaro §4.3), one at a time. A
-//! new member starts as a learner and is promoted when it has caught up. A second log entry ends joint consensus as
-//! soon as possible. The `raft` crate fails to propose that entry after a leader change, so the leader's watchdog
-//! proposes it.
+//! Only one change runs at a time. A new member starts as a learner, and is promoted when it has caught up.
+//!
+//! Every change takes two log entries. The first starts *joint consensus*, in which decisions need a majority of both
+//! the old and the new voters (Ongaro's Raft thesis, §4.3). The second ends it as soon as possible. The `raft` crate
+//! fails to propose the second entry after a leader change, so a watchdog on the leader proposes it.
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,11 @@
-//! Merges the appends that one Ready iteration sends to the same member.
+//! Reduces Raft traffic by merging *appends*, the messages that carry log entries from the leader to a follower.
 //!
-//! The `raft` crate creates one message per proposal and follower, so a batch of proposals would send, validate and
-//! acknowledge many messages where one is enough. Contiguous appends are merged up to a size limit, and the result has
-//! the last one's commit index. To the receiver, the merged message looks like one that the crate built from the same
-//! entries. The receiver's single response frees the in-flight slots of all merged appends.
+//! The `raft` crate creates one append per proposal and follower, and each must be sent, validated and acknowledged.
+//! Within one batch of outgoing messages, this module merges contiguous appends to the same follower, up to a size
+//! limit. The result has the last append's commit index, and looks like a message that the crate built itself.
+//!
+//! The crate limits the number of unacknowledged appends per follower. The follower's single response acknowledges all
+//! the merged appends, so none of them keeps counting against that limit.
 
 use std::collections::BTreeMap;
 

@@ -1,17 +1,20 @@
-//! One iteration of the Raft Ready loop, as typestates that enforce the order of its steps.
+//! Ensures at compile time that no Raft message is sent before the data that it depends on is durable.
 //!
-//! The order is: send a leader's messages, write to disk, send the messages that depend on that write, and apply. Each
-//! stage consumes the previous one. Messages that must wait for the disk are accessible only from [`Persisted`], which
-//! only a successful log write creates. (The order follows the crate's documentation, and §3.8 and §10.2.1 of Ongaro's
-//! thesis.)
+//! The `raft` crate returns its work in batches, each called a `Ready`. A batch must be processed in this order (see
+//! the crate's documentation, and §3.8 and §10.2.1 of Ongaro's Raft thesis):
+//!
+//! 1. If this member is the leader, send its messages. They can travel while it writes to its own disk.
+//! 2. Write to disk: first a received Raft snapshot, if there is one, and then the log entries.
+//! 3. Send the messages that depend on that write, such as votes and acknowledgements.
+//! 4. Apply the committed entries, and send any remaining messages.
+//!
+//! Each stage is a type that consumes the previous one. The messages of step 3 are accessible only from [`Persisted`],
+//! which only a successful log write creates. The types and their transitions, with the step numbers:
 //!
 //! ```text
-//! Started ── immediate() ──► out      a leader's messages, in parallel with its own write
-//!   ├─ snapshot ─► PendingSnapshot ── install(log) ─┐
-//!   └─ no snapshot ─────────────────────────────────┴─► Writable ── persist(log) ─┐
-//!        ┌────────────────────────────────────────────────────────────────────────┘
-//!        └─► Persisted ── messages ──► out      votes, acknowledgements
-//!                └─ advance() ─► Advanced ── messages, committed
+//! Started (1) ── no snapshot ──► Writable (2) ── persist() ──► Persisted (3) ── advance() ──► Advanced (4)
+//!    │                              ▲ install()
+//!    └── snapshot ─────────► PendingSnapshot (2)
 //! ```
 
 use raft::eraftpb::{Entry, Message, SnapshotMetadata};
@@ -115,11 +118,11 @@ impl Writable {
         self.ready.take_persisted_messages()
     }
 
-    /// Writes the new entries and the hard state to the log in one frame. A large batch takes several frames, and only
-    /// the last frame advances the commit index.
+    /// Writes the new entries and the current term, vote and commit index to the log in one frame (a single write). A
+    /// large batch takes several frames, and only the last frame advances the commit index.
     ///
-    /// If only the commit index has changed, nothing is written. The index becomes durable in a later iteration, or
-    /// when an operation that depends on it calls `settle_commit`.
+    /// If only the commit index has changed, nothing is written. The index becomes durable with a later batch, or when
+    /// an operation that depends on it calls `settle_commit`.
     pub(super) fn persist(self, log: &mut Log) -> Result<Persisted, LogError> {
         let is_written_by_install = self.is_installed && self.ready.entries().is_empty();
         if self.ready.must_sync() && !is_written_by_install {

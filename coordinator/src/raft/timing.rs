@@ -1,4 +1,4 @@
-//! Raft timeouts, in ticks.
+//! Raft timeouts, counted in ticks of a periodic timer whose interval the caller chooses.
 //!
 //! Election timeouts are randomised from a per-member seed. A new timeout is drawn whenever the member's term, role or
 //! leader changes, so that two members whose elections collide do not collide again.

@@ -1,13 +1,14 @@
-//! A backup of the cluster's state in one file that does not depend on the database engine. Depots store it in case all
-//! members are lost.
+//! Backs up the cluster's state to one file, which depots store in case all members are lost.
 //!
-//! The file starts with the header of `strongroom_core::kept_state`, followed by the rows in the portable format.
+//! The file does not depend on the database engine. It starts with the header defined in `strongroom_core::kept_state`.
+//! The state's key-value rows follow, encoded by the `portable` module.
 //!
-//! The header has two digests: one of the rows, and one of the state machine's metadata rows (position, time and
+//! The header has one digest of the rows, and another of the state machine's own metadata (log position, time and
 //! membership). Both are computed on writing and again on reading, so any change to a row is detected. The header is
-//! not signed: the digests prove integrity, and the checkpoints of the audit log in the backup prove its origin. The
-//! file is not encrypted either, because the state contains no record content, no names inside sources and no secrets.
-//! Like the Raft log, the file may therefore be stored in any jurisdiction.
+//! not signed, because the signed audit checkpoints inside the backup prove where it came from.
+//!
+//! The file is not encrypted, because the state contains no record content, no names of anything inside a source, and
+//! no secrets. Like the Raft log, the file may therefore be stored in any jurisdiction.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};

@@ -1,15 +1,17 @@
 //! Chooses the surviving member whose Raft log a recovered cluster starts from, and reports what may be lost.
 //!
-//! The choice depends only on the surveys, which summarise the survivors' directories. Among intact survivors, the plan
-//! chooses the log that Raft would elect: the highest last term, then the longest (Ongaro, "Consensus: Bridging Theory
-//! and Practice", 2014, §3.6.1). An unreliable (corrupt or quarantined) survivor is chosen only if there is no intact
-//! one. In that case, the survivor with the most advanced state wins.
+//! The choice depends only on the *surveys*, which summarise the survivors' directories:
 //!
-//! **The guard.** The plan is refused while the survivors could elect a leader on their own (see `plan/guard.rs`),
-//! because starting them loses nothing. If starting them does not help, the operator can explicitly abandon them. That
-//! decision is part of the plan, of its confirmation digest, and of the new cluster's record. Missing voters are
-//! computed over every configuration that may be in force: the newest known to be committed, and each later one in any
-//! log.
+//! - Among intact survivors, the plan chooses as a Raft election would. The log whose last entry has the highest term
+//!   wins, and length breaks a tie (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.6.1).
+//! - If all survivors are corrupt or quarantined (barred from restarting), the one with the most advanced state wins.
+//!
+//! The plan lists the missing voters, because entries that only they held are lost. It considers every membership that
+//! may be in force: the newest one known to be committed, and each later one in any survivor's log.
+//!
+//! Recovery is refused if the survivors could elect a leader on their own (see `plan/guard.rs`), because simply
+//! starting them loses nothing. If starting them does not help, the operator can explicitly abandon them. That decision
+//! is recorded in the plan and in the new cluster, and changes the digest with which the operator confirms the plan.
 
 mod guard;
 mod refused;

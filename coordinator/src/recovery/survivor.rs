@@ -1,13 +1,15 @@
-//! Read-only inspection of a stopped member's directory, up to its last log entry.
+//! Inspects a stopped member's directory, up to its last log entry, to find what a recovery could use.
 //!
-//! The directory is read through an overlay disk, so not even the cleanup of a normal start modifies it. The boot
-//! number is not incremented and no message is sent. The member must not run meanwhile, so its lock is held throughout,
-//! unless the medium is read-only.
+//! The inspection changes nothing. It works through an *overlay*, a `Disk` wrapper that keeps all writes away from the
+//! real directory, including the cleanup of a normal start. It sends no message, and does not increment the member's
+//! count of starts. It holds the directory's lock so that the member can't run meanwhile, unless the medium is
+//! read-only.
 //!
-//! The inspection also tries to start the member, on a second overlay disk. If it fails, the cause is recorded as the
-//! survivor's damage, and the survivor is never treated as intact, whatever its files contain. A corrupt log is read up
-//! to the corruption, so that it can be compared and, if nothing better exists, used. An access error fails the
-//! inspection and never counts as damage.
+//! The inspection also tries to start the member, on a second overlay. Failures are handled as follows:
+//!
+//! - If that start fails, the member counts as damaged, whatever its files contain. The cause is recorded.
+//! - A corrupt log is read up to the corruption. It can then be compared with other logs, and used if none is better.
+//! - An access error, such as a missing permission, fails the inspection and never counts as damage.
 
 mod replay;
 

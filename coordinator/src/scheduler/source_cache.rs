@@ -1,8 +1,8 @@
-//! The leader's cache of the sources.
+//! The leader's cache of the sources, which lasts for one leader term.
 //!
-//! The cache lasts for one leader term. Each scheduling pass reads one bounded page of sources, and changed sources are
-//! reread without waiting for their page. Nothing is planned until all pages have been read once, because active runs
-//! of unread sources would not count against the concurrency caps.
+//! Each scheduling pass loads the next *page* (a batch of limited size) of sources from the state. A source that has
+//! changed is reloaded without waiting for its page. Nothing is planned until every page has been loaded once.
+//! Otherwise the active runs of sources not loaded yet would not count against the concurrency limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

@@ -1,8 +1,10 @@
 //! The gRPC service for agents.
 //!
-//! Authorises each caller: the certificate identifies the agent, the registry must list the agent under that name and
-//! in that region, and an agent may only act on its own sources. A commit's metadata is taken only from the manifest
-//! head that the source's key signed.
+//! The caller's certificate identifies an agent by name and region. The agent must be registered with that name and
+//! region, and may only act on its own sources.
+//!
+//! When an agent commits a snapshot, the snapshot's metadata is taken only from the manifest head, which the source's
+//! key has signed.
 
 mod commit;
 mod follow;

@@ -1,12 +1,11 @@
 //! The gRPC service for operators.
 //!
-//! ```text
-//! message ──► commands · members ──► access: authorise, submit ──► outcome ──► reply
-//! message ──► access: authorise ──► listings · outlook · audit ──► reply
-//! message ──► watch ──► current state, then changes
-//! ```
+//! The service converts gRPC messages into requests to the member, and their outcomes into replies. It makes no
+//! decisions itself. Its submodules handle three kinds of call:
 //!
-//! Converts messages into requests, and outcomes into replies. It makes no decisions itself.
+//! - A write is converted by `commands` or `members`. `access` then authorises and submits it.
+//! - A read is authorised by `access`, and answered by `listings`, `outlook` or `audit`.
+//! - A subscription is served by `watch`, which sends the current state and then its changes.
 
 pub(super) mod access;
 mod approvals;
@@ -41,26 +40,20 @@ use strongroom_core::features::FeatureLevel;
 use strongroom_host::problems::Problems;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::PeerIdentity;
-use strongroom_proto::common::v1::Failure;
-use strongroom_proto::common::v1::JobRequest;
+use strongroom_proto::common::v1::{Failure, JobRequest};
 use strongroom_proto::operators::v1::operators_server::Operators;
 use strongroom_proto::operators::v1::{
-    AskAgentReply, FindEventsReply, FindEventsRequest, GetResidencyReply, GetResidencyRequest, GetRetentionReply,
-    GetRetentionRequest, TakeLeaseReply, TakeLeaseRequest, ask_agent_reply, find_events_reply, get_residency_reply,
-    get_retention_reply, take_lease_reply,
-};
-use strongroom_proto::operators::v1::{
-    BackupPart, BackupRequest, ChangeMembersRequest, DenialsSeen, Done, Events, ExecuteReply, ExecuteRequest,
-    GetCheckpointReply, GetCheckpointRequest, GetCountsReply, GetCountsRequest, GetJurisdictionReply,
-    GetJurisdictionRequest, GetOutlookReply, GetOutlookRequest, GetSourceReply, GetSourceRequest, Jurisdiction,
-    ListEventsReply, ListEventsRequest, ListReply, ListRequest, ProveEventReply, ProveEventRequest, RunsSeen,
-    Standing as StandingMessage, StatusReply, StatusRequest, TransferLeadershipRequest, WatchDenialsRequest,
-    WatchEventsRequest, WatchRunsRequest, execute_reply, get_checkpoint_reply, get_counts_reply,
-    get_jurisdiction_reply, get_outlook_reply, get_source_reply, list_events_reply, list_reply, prove_event_reply,
-};
-use strongroom_proto::operators::v1::{
-    DocumentReply, GetAccessRequest, GetKeyChallengeRequest, GetKeysRequest, GetPendingAgentsRequest, PreviewRequest,
-    ShareNotificationsRequest, document_reply, execute_request,
+    AskAgentReply, BackupPart, BackupRequest, ChangeMembersRequest, DenialsSeen, DocumentReply, Done, Events,
+    ExecuteReply, ExecuteRequest, FindEventsReply, FindEventsRequest, GetAccessRequest, GetCheckpointReply,
+    GetCheckpointRequest, GetCountsReply, GetCountsRequest, GetJurisdictionReply, GetJurisdictionRequest,
+    GetKeyChallengeRequest, GetKeysRequest, GetOutlookReply, GetOutlookRequest, GetPendingAgentsRequest,
+    GetResidencyReply, GetResidencyRequest, GetRetentionReply, GetRetentionRequest, GetSourceReply, GetSourceRequest,
+    Jurisdiction, ListEventsReply, ListEventsRequest, ListReply, ListRequest, PreviewRequest, ProveEventReply,
+    ProveEventRequest, RunsSeen, ShareNotificationsRequest, Standing as StandingMessage, StatusReply, StatusRequest,
+    TakeLeaseReply, TakeLeaseRequest, TransferLeadershipRequest, WatchDenialsRequest, WatchEventsRequest,
+    WatchRunsRequest, ask_agent_reply, document_reply, execute_reply, execute_request, find_events_reply,
+    get_checkpoint_reply, get_counts_reply, get_jurisdiction_reply, get_outlook_reply, get_residency_reply,
+    get_retention_reply, get_source_reply, list_events_reply, list_reply, prove_event_reply, take_lease_reply,
 };
 use tonic::{Request, Response, Status};
 pub(in crate::server) use watch::Follow;

@@ -1,4 +1,6 @@
-//! Calculates a member's connection limits, and the slots reserved for each kind of peer.
+//! Calculates a member's connection limits, so that no kind of peer can lock out another.
+//!
+//! Each connection needs a file descriptor, so the process's descriptors are divided into these pools:
 //!
 //! ```text
 //! the process's file descriptor limit
@@ -10,9 +12,9 @@
 //!   └─ hosts      agents and depots: the remainder, limited by the machine's memory
 //! ```
 //!
-//! The limits derive from the descriptor limit and the memory size. The pools are separate, so members and operators
-//! can connect however many agents do. Once a pool is half full, each identity is limited to a few slots, so that
-//! filling the pool takes very many identities.
+//! The pool sizes derive from the descriptor limit and the memory size. The pools are separate, so members and
+//! operators can still connect when agents have filled the hosts' pool. Once a pool is half full, each authenticated
+//! identity may have only a few connections in it. Filling the pool therefore takes very many identities.
 
 use std::collections::BTreeMap;
 

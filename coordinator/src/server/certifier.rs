@@ -1,8 +1,10 @@
-//! Issues certificates with this member's issuer: signs each, commits it to the state, and only then returns it.
+//! Issues certificates, and ensures that the coordinator's state records every certificate in use.
 //!
-//! This module enforces that sequence, although callers may do other work between the steps. An uncommitted certificate
-//! is never released, so a certificate that is not in the state was never used. If the identity is added to the
-//! deny-list before the commit, the certificate is not issued.
+//! This module enforces the following order, although callers may do other work between the steps:
+//!
+//! 1. Sign the certificate with this member's issuer.
+//! 2. Commit the certificate to the state. This fails if its identity has been added to the deny-list by then.
+//! 3. Return the certificate. One that was not committed is never returned, so it can never have been used.
 
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;

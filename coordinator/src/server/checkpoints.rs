@@ -1,16 +1,15 @@
 //! Signs checkpoints of the audit log while this member is the leader.
 //!
-//! ```text
-//! file audit.key ──► LogSigner ──┬─ key unknown to the cluster ─► RegisterAuditKey
-//!                                └─ applied events without a checkpoint ─► sign ─► KeepCheckpoint ─► published
-//! ```
+//! Each member generates its own signing key. The key is stored durably as `audit.key` in the member's directory, and
+//! never leaves it. All members' keys have the same key name, which is the name of the audit log.
 //!
-//! The leader signs every ten seconds if there are new events, or after a thousand events. Each member generates its
-//! own key in its directory, and the key never leaves that directory. Every member's key is named after the audit log.
+//! The leader signs every ten seconds if there are new events, or sooner once there are a thousand. The steps are:
 //!
-//! A checkpoint signs a linearisable read of applied events, so any two checkpoints describe the same history, even if
-//! different leaders signed them. A checkpoint is committed to the state before it is published. The key file survives
-//! a crash; a signature that was not committed was never published.
+//! 1. If the cluster does not know this member's public key, register it with the command `RegisterAuditKey`.
+//! 2. Read the audit log's size and root, and sign them. The read is linearisable and covers only applied events. So
+//!    any two checkpoints describe the same history, even if different leaders signed them.
+//! 3. Commit the checkpoint to the state with the command `KeepCheckpoint`. Only then is it published, so a crash can
+//!    lose only a checkpoint that nobody has seen.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,22 +1,22 @@
-//! Detects whether this member is still up to date with the committed log.
+//! Detects whether this member's state is too stale to decide which peers may connect.
 //!
-//! ```text
-//! each second: fetch the leader's commit index ──► applied here? ──► deny-list refreshed? ──► in contact
-//! no contact for half a minute ──► only members may stay connected or connect
-//! ```
+//! The state includes the deny-list of revoked identities and certificates. On a partitioned member, that list may be
+//! stale for days. So every second, a member tries to confirm *contact* with the leader, in three steps:
 //!
-//! Tracks the age of the last contact, using only the monotonic clock. A partitioned member's state, including its
-//! deny-list, may be stale for days, and the member must know that. Contact counts once the leader's commit index is
-//! applied here and the deny-list has been read afterwards. The time of the contact is when the commit index was
-//! requested.
+//! 1. It requests the leader's Raft commit index.
+//! 2. It checks that it has applied the Raft log up to that index.
+//! 3. It refreshes its in-memory copy of the deny-list.
+//!
+//! A confirmed contact is dated at step 1, using only the monotonic clock. After half a minute without contact, the
+//! member disconnects and refuses all peers except other members. Members are exempt because they could never reconnect
+//! if they shut each other out. Raft ignores removed members anyway.
 //!
 //! A leader uses its own commit index. That is safe because a leader without a quorum steps down within two election
-//! timeouts. A leader may also be unable to commit while it waits for a lost region, but the pending entries were never
-//! acknowledged. So all connections of a peer that is added to the deny-list close within half a minute, two election
-//! timeouts and one refresh, which is less than the guaranteed minute.
+//! timeouts. A leader may also be unable to commit while it waits for an unreachable region. That is safe too, because
+//! a revocation that is not committed has not been acknowledged.
 //!
-//! Connections from other members stay open even without contact. Raft ignores removed members anyway, and members that
-//! shut each other out could never reconnect.
+//! The longest time for which a revoked peer stays connected is therefore the sum of half a minute, two election
+//! timeouts and one deny-list refresh. That is less than the minute that Strongroom guarantees.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,21 +1,21 @@
-//! Keeps an in-memory copy of the state's deny-list, which handshakes and open connections consult.
+//! Keeps an in-memory copy of the deny-list: the identities and certificates that may no longer connect.
 //!
-//! ```text
-//! rows ──(each second: new entries)───────► entries in memory ──► DenyWatch ──► handshakes
-//!   │                                            ▲                    └───────► open connections: closed if denied
-//!   └──(after removals: a few pages a refresh)───┘ removed entries are dropped
-//! no refresh for half a minute ──► the watch is closed: all connections are refused and closed
-//! ```
+//! The copy is published through a [`DenyWatch`]. TLS handshakes consult it, and open connections are closed when their
+//! peer appears in it. The list is persisted only in the replicated state, so a starting member loads the full list
+//! before it listens. After that, the copy is refreshed every second, in two steps:
 //!
-//! Copies the deny-list rows of this member's state into its [`DenyWatch`]. The `contact` module determines whether
-//! those rows are up to date; a member that has lost contact with the leader admits only other members. The rows are
-//! the only persistent copy, so a starting member loads the full list before it listens. A member that can't refresh
-//! the list fails closed, because it can't know whom it would wrongly admit.
+//! 1. New entries are read, and published at once.
+//! 2. A few pages of the stored list are scanned for removals, and the removed entries are dropped from memory. This is
+//!    not urgent, because such an entry blocks no peer that could otherwise connect.
 //!
-//! New entries are read first and published at once. An entry that stays in memory after its removal from the list
-//! blocks no peer that could otherwise connect, so removals are found afterwards, a few pages at a time. Progress is
-//! never discarded: if entries are removed between two pages, that costs another pass later and delays nothing. A
+//! Progress is never discarded. If more entries are removed during a scan, the scan continues and another follows it. A
 //! stalled refresh times out, and the next one resumes where it stopped.
+//!
+//! If no refresh succeeds for half a minute, the member can't know whom it would wrongly admit. It then closes all
+//! connections and refuses new ones.
+//!
+//! This member's state may itself lag behind the leader's. The `contact` module detects that: a member that has lost
+//! contact with the leader admits only other members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

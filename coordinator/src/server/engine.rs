@@ -1,12 +1,12 @@
-//! The thread that owns the member.
+//! The thread that owns the `Member` and runs its event loop.
 //!
-//! Manages the member's input queue and the callers that wait for replies, identified by tickets. Inputs that arrive
-//! during one iteration of the event loop are handled as a batch, so that they share a write. When the member stops,
-//! every waiting caller learns that its outcome is unknown.
+//! Callers send their inputs through a queue, and a ticket matches each reply to the caller that waits for it. Inputs
+//! that arrive during one iteration of the loop are handled as a batch, so that they share a disk write. When the
+//! member stops, every waiting caller learns that the outcome of its request is unknown.
 //!
-//! **A panic stops the member**, whether it occurs on this thread or on a worker, and joining the thread returns an
-//! error. The member's memory may be inconsistent, but its data on disk is intact. Nothing continues without the
-//! member.
+//! **A panic stops the member**, whether it occurs on this thread or on a worker thread. Joining the thread then
+//! returns an error. The member's memory may be inconsistent, but its data on disk is intact. No part of the server
+//! keeps running without the member.
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;

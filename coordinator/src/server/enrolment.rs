@@ -1,17 +1,18 @@
-//! The enrolment service, which admits hosts and operators that hold a join token.
+//! The enrolment service, which gives a host or operator a certificate in exchange for a single-use join token.
 //!
 //! The order of the steps matters:
 //!
-//! 1. The secret is checked, and a token that is no longer valid is refused, before anything is proposed. So
-//!    unauthenticated peers can't fill the log or use up sessions.
+//! 1. The token's secret and validity are checked before anything is proposed to Raft. So unauthenticated peers can't
+//!    fill the Raft log, or use up the client sessions with which the cluster deduplicates requests.
 //! 2. The certificate request is checked against the identity that the token grants.
-//! 3. The certificate is signed. A member whose issuer can't sign must not spend a token that another member could use.
-//! 4. One log entry spends the token, so exactly one enrolment wins.
-//! 5. The certificate is committed with a reference to the token, and returned.
+//! 3. The certificate is signed. If this member's issuer can't sign, the token is still usable on another member.
+//! 4. One Raft log entry marks the token as spent. So if several enrolments use the same token, exactly one succeeds.
+//! 5. The certificate is committed to the state with a reference to the token, and returned.
 //!
-//! A host that got no response retries with the same key, on any member. The token records who spent it, and a member
-//! that knows this does not spend it again. An unauthenticated peer only learns that it was refused, and its attempts
-//! are rate-limited by address.
+//! A host that got no response retries with the same public key, on any member. The state records who spent the token.
+//! A member that sees this record recognises the retry, and does not spend the token again.
+//!
+//! An unauthenticated peer only learns that it was refused, and its attempts are rate-limited by address.
 
 mod joining;
 mod rate_limit;

@@ -1,18 +1,16 @@
-//! Forwards this member's own commands to the leader.
+//! Forwards this member's own commands (`Housekeeping`) to the leader, and retries each until its outcome is known.
 //!
-//! ```text
-//! Housekeeping ─► sequence number ─► this member, if it is the leader ─► authorise, propose ─► outcome
-//!                    ▲            └─ Propose ─► leader: authenticate ──► authorise, propose ─► outcome
-//!                    └─────────── retry until the outcome is known ◄──────────┘
-//! ```
+//! A retry must not apply a command twice. So the process opens one *client session*, in which each command gets a
+//! sequence number and the cluster remembers the outcome for that number. Many commands can be in flight at once.
 //!
-//! The process has one session, in which many commands can be in flight. Each is retried until its outcome is known. A
-//! non-leader sends the request over its peer connection; the leader takes the identity from that connection and
-//! authorises the request itself.
+//! If this member is the leader, it authorises and proposes the command itself. Otherwise it calls `Propose` over its
+//! connection to the leader. The leader then authorises the command for the identity on that connection.
 //!
-//! An outcome that is not known by the timeout is reported as *unknown*, and its sequence number is never reused. If a
-//! response is lost and the retry is refused, the outcome is also unknown, unless the refusal reveals the outcome of
-//! the earlier attempt (`after_lost_response`).
+//! The outcome is reported as *unknown* in two cases:
+//!
+//! - No outcome arrives before the timeout. The command's sequence number is never reused.
+//! - A response is lost, and the retry is refused for a reason that does not show whether the earlier attempt took
+//!   effect (see `after_lost_response`).
 
 mod authorisation;
 mod housekeeping;
@@ -100,12 +98,14 @@ struct NoOutcome {
     refusal: Option<Refusal>,
 }
 
-/// Interprets an outcome that arrived after the response to an earlier attempt was lost.
+/// Decides whether a retry's outcome is the command's final outcome, after an earlier attempt's response was lost.
 ///
-/// Success is final. In a client session, a refusal by the command's own validation is final too: if the earlier
-/// attempt had been applied, the session would have returned that attempt's outcome. Any other refusal concerns only
-/// this attempt: the access policy may have changed, the session may have forgotten the outcome, or a command without a
-/// session may be refused because it already took effect.
+/// - Success is final.
+/// - A refusal by the command's own validation is final if the request has a client session. Had the earlier attempt
+///   been applied, the session would have returned that attempt's stored outcome.
+/// - Any other refusal leaves the outcome unknown, because the earlier attempt may have succeeded. The access policy
+///   may have changed since, or the session may have discarded the outcome. A command without a session may even be
+///   refused because it already took effect.
 fn after_lost_response(request: &Request, outcome: Outcome) -> Result<Outcome, NoOutcome> {
     let refusal = match outcome {
         Outcome::Done(_) => return Ok(outcome),

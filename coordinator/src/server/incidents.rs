@@ -1,13 +1,13 @@
-//! Records incidents in the audit log.
+//! Records incidents in the audit log. An incident is suspicious behaviour by an agent or depot.
 //!
-//! ```text
-//! a host's call that this member refuses ── watch ──┐
-//!                                                   ├─► repeats: the 1st, 2nd, 4th, 8th … ─► ReportIncident
-//! an agent's or depot's report on another host ─────┘
-//! ```
+//! This member learns of an incident in one of two ways:
 //!
-//! Defines which hosts may report which incidents. No host can fill the log with reports, or use up another host's
-//! reporting allowance.
+//! - It refuses a call that no honest host would make. The `watch` module detects these calls.
+//! - An agent or depot reports another host. This module defines which hosts may report which incidents.
+//!
+//! Only the 1st, 2nd, 4th, 8th … occurrence of an incident is recorded, with the command `ReportIncident`. So no host
+//! can flood the audit log. The `repeats` module counts occurrences separately for each calling host, so one host can't
+//! suppress another's reports.
 
 mod repeats;
 mod watch;

@@ -1,8 +1,11 @@
-//! Combines the heartbeats of agents and depots with the catalog into the status of a source's journal.
+//! Computes the status of a source's journal from the catalog and from the heartbeats of agents and depots.
 //!
-//! Heartbeats stay in memory. A confirmed recovery point remains true after its agent has gone, so the agent's last
-//! report is kept, and the recovery point's age keeps increasing. A new leader has no reports, and reports the journal
-//! as unknown until agents have had time to connect.
+//! An agent's heartbeat reports the *recovery point*: the time up to which depots have confirmed the journal. That
+//! point remains valid after the agent disconnects. So the agent's last report is kept, and the recovery point's age
+//! keeps increasing.
+//!
+//! Heartbeats are kept only in memory, so a new leader has none. It reports the journal's status as unknown until
+//! agents have had time to connect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

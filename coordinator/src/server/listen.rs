@@ -1,27 +1,33 @@
-//! Accepts incoming connections, and passes them on once their TLS handshake has succeeded.
+//! Accepts incoming connections, and passes them to the gRPC services once their TLS handshake has succeeded.
 //!
-//! One port serves three listeners, which a client selects by ALPN. This module applies the limits on unauthenticated
-//! peers (`unauthenticated`, [`Handshakes`]). A failed handshake costs one task; the connection is dropped, and the
-//! reason is only logged.
+//! One port serves three listeners. A client selects one by the ALPN protocol name in its TLS `ClientHello`:
 //!
 //! ```text
-//!                        ┌─ h2 ─────────────────► members, operators; hosts   a currently valid certificate
-//! accept ─ ClientHello ──┼─ strongroom-renew/1 ─► renewal                     a recently expired one is accepted
-//!   (1,024, a quarter    └─ strongroom-enrol/1 ─► enrolment                   no certificate; 32 at once, a minute
-//!    per address)                                                             each, 8 per address
+//! ALPN name            used for                      client certificate
+//! h2                   members, operators, hosts     must be currently valid
+//! strongroom-renew/1   certificate renewal           may have expired recently (the grace period)
+//! strongroom-enrol/1   enrolment with a join token   none
 //! ```
 //!
 //! A member is also accepted if its certificate is in the grace period or not yet valid, because members need each
-//! other to renew.
+//! other to renew their certificates.
 //!
-//! Unauthenticated peers at one address can't lock out those at another. An authenticated peer no longer counts as a
-//! handshake, and has its own limits (`open`, `capacity`). A connection over those limits gets an HTTP/2 `GOAWAY` that
-//! its client understands (`goaway`). If it is clear before the handshake that no slot is free, the client gets a TLS
-//! alert instead, which saves the handshake.
+//! Connections are limited at each stage. The limits per address stop peers at one address from locking out others.
 //!
-//! Members and operators also offer [`RESERVED_ALPN`]. It grants no access, but exempts them from this early refusal
-//! when the hosts' slots are full. A host that offers it is refused after the handshake. When file descriptors run out,
-//! the accept loop backs off and logs the error once.
+//! - At most 1,024 handshakes run at once, and one address may use a quarter of them ([`Handshakes`]). A failed
+//!   handshake costs one task: the connection is dropped, and the reason is only logged.
+//! - At most 32 enrolment connections are open, 8 per address, for a minute each (the `unauthenticated` module).
+//! - An authenticated connection no longer counts as a handshake, and has its own limits (the `open` and `capacity`
+//!   modules). If it exceeds them, it gets an HTTP/2 `GOAWAY` that its client understands (the `goaway` module).
+//!
+//! If it is clear before the handshake that there is no capacity for a connection, the client gets a TLS alert instead.
+//! That saves the cost of the handshake.
+//!
+//! Members and operators must still be able to connect when hosts have reached their limit. They avoid the early
+//! refusal by also offering [`RESERVED_ALPN`]. That name grants no access: a host that offers it is refused after the
+//! handshake instead.
+//!
+//! When file descriptors run out, the accept loop backs off and logs the error once.
 
 use std::io::{self, Write as _};
 use std::pin::Pin;

@@ -1,21 +1,19 @@
-//! Runs the only member of a cluster in the caller's process, without sockets or threads.
+//! Runs a single-member cluster in the caller's process, without a daemon, sockets or threads.
 //!
-//! ```text
-//! open ─► leader at once ─► submit · rows, each synchronous ─► drop
-//!            │                   │
-//!            └ its own vote only └ one frame, one sync; flushes run inline
-//! ```
+//! `open` makes the member the leader at once, by its own vote. A member of a larger cluster is refused, because it
+//! could not become leader by itself. The caller then writes with `submit` and reads with `rows`. Each call runs the
+//! member on the caller's thread until the outcome is known. Raft's timers don't run, so nothing happens between calls.
 //!
-//! Each call drives the member until its outcome is known. No ticks are delivered, so nothing happens between calls. A
-//! member of a larger cluster is refused, because it could not become leader by itself.
+//! **Durability**: `submit` appends to the Raft log with one write and one sync. Every acknowledged request therefore
+//! survives a crash, and the member can simply be dropped. The state store is flushed only when `open` finds many Raft
+//! log entries to replay, because replaying a few is faster than a sync. That flush also runs on the caller's thread.
 //!
-//! **Durability**: every acknowledged request survives a crash, so the member can simply be dropped. The state store is
-//! flushed only when `open` finds many Raft log entries to replay, because replaying a few is faster than a sync.
-//! Requests use the member's own session, whose sequence numbers continue from those in the state, so nothing is
-//! applied twice after a crash.
+//! **Duplicates**: the state machine recognises a repeated request by its client session and sequence number. The
+//! member always uses the same session, and continues from the last sequence number in the state. So nothing is applied
+//! twice after a crash.
 //!
-//! Cluster time advances only while the member is open. In a room that is opened briefly, durations therefore measure
-//! only the time spent working.
+//! **Cluster time** advances only while the member is open. In a room that is opened briefly for each command,
+//! durations in cluster time therefore omit the time between commands.
 //!
 //! **The audit log** is signed as in any cluster, with a key in the member's directory. The first requests after `open`
 //! are written to the Raft log together with an audit checkpoint of all earlier events. The operators' API

@@ -1,11 +1,13 @@
-//! Requests between members outside the Raft log: clock readings, feature levels and the addresses of other members.
+//! The requests that members send each other outside Raft. A member can ask another for three things:
 //!
-//! A clock reading reports the system clock and the member's corrected time separately. If members only exchanged times
-//! derived from each other, they could all stay wrong together.
+//! - **Its time.** The reply has both the system clock and the corrected time. Corrected times are derived from other
+//!   members' times, so members that exchanged only those could all stay wrong together.
+//! - **Its feature level**, which identifies the commands that its release can apply.
+//! - **Another member's address**, in order to find the leader.
 //!
 //! A member that was down while others joined may know its leader's id but not its address. It receives that leader's
-//! messages but can't reply, so it would never catch up. It therefore asks the members that it knows for the address.
-//! The server at that address must still authenticate as the leader.
+//! messages but can't reply, so it would never catch up. It therefore requests the address from the members that it
+//! does know. The server at that address must still authenticate as the leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,13 +1,13 @@
-//! Tracks open connections with their authenticated identities, and enforces connection limits.
+//! Tracks open connections, in order to limit their number and to close those that are no longer authorised.
 //!
-//! A handshake checks the deny-list and certificate expiry once, but a connection may last for days. So all connections
-//! are checked periodically ([`OpenConnections::sweep`]), and closed if the peer has been denied or its certificate has
-//! expired. The peer then reconnects with its current certificate. A renewal connection is limited to a minute, so that
-//! no peer can block others from renewing.
+//! A TLS handshake checks the deny-list and certificate expiry once, but a connection may last for days. So
+//! [`OpenConnections::sweep`] periodically closes the connections whose peer is on the deny-list or whose certificate
+//! has expired. A peer that has a newer certificate then reconnects with it. A connection for renewing a certificate is
+//! closed after a minute, so that no peer can block others from renewing.
 //!
-//! Incoming connections are limited per certificate, per identity and in total (`capacity`). A stolen certificate must
-//! not exhaust a member's slots, and agents must not use the slots reserved for members and operators. A connection
-//! that is being closed counts until it is dropped.
+//! Incoming connections are limited per certificate, per identity and in total (see the `capacity` module). So a stolen
+//! certificate can't use up all of a member's connections, and agents can't use those reserved for members and
+//! operators. A connection that is being closed counts against the limits until it is dropped.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,9 +1,12 @@
-//! Runs the scheduler once a second, while this member is the leader.
+//! Runs the scheduler ([`crate::scheduler`]) once a second, while this member is the leader. Each iteration:
 //!
-//! Drives [`crate::scheduler`]: each iteration reads a bounded number of sources, validates backup policies off the
-//! member's thread, lets the scheduler decide, proposes its commands, and sends orders to agents. Every iteration
-//! begins with a read that a quorum confirms, so a deposed leader makes no decisions. The scheduler's in-memory state
-//! is discarded when the leader term ends, but not when a read or proposal is merely delayed.
+//! 1. Reads a bounded number of sources. A quorum confirms the first read, so a deposed leader makes no decisions.
+//! 2. Validates backup policies, outside the member's thread.
+//! 3. Lets the scheduler decide what to do.
+//! 4. Proposes the scheduler's commands to Raft, and sends its orders to agents.
+//!
+//! The scheduler's in-memory state is discarded when the leader term ends, but not when a read or proposal is merely
+//! delayed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

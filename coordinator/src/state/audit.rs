@@ -1,9 +1,10 @@
-//! The audit log's tables, to which events are appended while a command is applied.
+//! Stores the audit log in the replicated state. Commands append events, which are never changed or removed.
 //!
-//! The state holds the events, the Merkle tree's frontier, and the hashes for proofs, so the root is a function of the
-//! Raft log and reveals members that diverge. [`strongroom_core::audit`] defines events and the tree. Events are never
-//! changed or removed. Nothing is signed here, because members could not all compute the same signature from the Raft
-//! log.
+//! The events form a Merkle tree; [`strongroom_core::audit`] defines both. The tables hold the events, the hashes for
+//! proofs, and the tree's *frontier*: the subtree hashes that are needed to append an event and compute the root. The
+//! root depends only on the Raft log, so a different root reveals a member that has diverged.
+//!
+//! Nothing is signed here, because members could not all compute the same signature from the Raft log.
 
 pub mod attachments;
 pub mod disclosures;

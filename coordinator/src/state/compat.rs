@@ -14,7 +14,7 @@ pub use super::schedule::runs;
 
 /// Moved to [`crate::state::identity::certificates`].
 pub mod certificates {
-    pub use crate::state::enrolment::issuance::{IssuanceBasis, IssueCertificate};
+    pub use crate::state::enrolment::issuance::{Ground, IssueCertificate};
     pub use crate::state::identity::certificates::*;
     pub use crate::state::identity::denials::{Denial, Deny};
 }
@@ -57,7 +57,7 @@ pub mod snapshots {
 
 /// Moved to [`crate::state::catalog::pending`].
 pub mod pending {
-    pub use crate::state::catalog::heads::RuleVersions;
+    pub use crate::state::catalog::heads::JudgedUnder;
     pub use crate::state::catalog::pending::*;
 }
 pub use super::base::outcome::ResourceKind as Thing;

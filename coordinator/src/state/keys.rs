@@ -1,7 +1,7 @@
-//! The signed keyring of each key domain, which depots fetch and apply to the keyrings that they store.
+//! Stores the signed keyring of each key domain. Depots fetch it to update their own copies of the keyring.
 //!
 //! A signed keyring contains only public keys and wrapped private keys. Before the leader proposes a keyring change, it
-//! checks that the sender holds a key.
+//! checks that the sender of the request holds one of the keyring's recovery keys.
 
 use serde::{Deserialize, Serialize};
 use strongroom_access::messages::{KeyChange, KeyReport, KeySet, KeyUpdate};

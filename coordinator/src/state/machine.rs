@@ -1,16 +1,19 @@
-//! The state machine: applies log entries, producing outcomes and changed rows.
+//! The Raft state machine, which applies committed log entries to the cluster state (tables of key-value rows).
+//!
+//! An entry holds a request. Applying it yields an outcome for the sender and a set of changed rows, in these steps:
 //!
 //! ```text
-//!   entry ─► decode ─► stamp ─► admit ──(duplicate)───────► stored outcome
-//!                                 │ new
-//!                                 ▼
-//!                              effect ─► store outcome · audit ─► sweep ─► commit
+//!   decode ─► advance the timestamp ─► duplicate request? ──(yes)──► return the stored outcome
+//!                                        │ no
+//!                                        ▼
+//!                                run the command ─► store and audit its outcome ─► prune expired rows ─► commit
 //! ```
 //!
-//! The state machine also maintains the metadata (`StateMetadata`) that is flushed with the rows: log position, digest,
-//! configuration and timestamp. The content of an entry never makes the machine fail. An unreadable state row does, and
-//! the machine must then be discarded: its memory may hold a partly applied entry, although the store of flushed rows
-//! (`Base`) is unchanged.
+//! Changed rows stay in memory until they are flushed to the on-disk store (`Base`). Each flush includes the machine's
+//! metadata (`StateMetadata`): the log position, the digest of all rows, the Raft configuration and the timestamp.
+//!
+//! The content of an entry never makes the machine fail, but an unreadable row does. The caller must then discard the
+//! machine, because its memory may hold a partly applied entry. The on-disk store is unchanged.
 
 mod preview;
 

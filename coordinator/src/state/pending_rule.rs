@@ -1,17 +1,21 @@
-//! Predicts the commit rule while commands that change it are still uncommitted.
+//! Predicts whether an uncommitted command will turn off cross-region commits.
 //!
-//! This module finds the Raft log entry after which commits certainly no longer need to span regions, whatever the
-//! outcome of earlier entries. A leader needs this before it lets any majority commit pending entries, because a
-//! command that is later rejected must have had no effect. Applying all pending entries speculatively would be too
-//! slow. A command's result depends only on the commit rule and on whether its sender is still authorised:
+//! The *commit rule* says which voters must store a Raft log entry before it is committed: any majority, or a majority
+//! that spans regions. The leader may switch to any majority before the command that orders the switch is committed. It
+//! must first be certain that the command will succeed, because a rejected command must have no effect.
 //!
-//! - Only `SetCommitRule` commands change the rule and its version, so their effects are computed in order.
-//! - A command that the access policy denied has no effect.
-//! - A command may or may not take effect if it is in a client session (it may be a duplicate, or the session may have
-//!   expired), or if an earlier entry may have changed or removed its operator. Both cases are then tracked.
+//! This module finds the first pending entry after which cross-region commits are certainly off. Applying all pending
+//! entries speculatively would be too slow. Instead, it evaluates only the `SetCommitRule` commands, in log order,
+//! since nothing else changes the rule or its version. Their results depend only on the current rule and on whether the
+//! sender is still authorised. A command that the access policy denied has no effect, and is skipped.
 //!
-//! The prediction is conservative: at worst the rule is not known to be off, and the command waits like any other.
-//! Nothing is persisted.
+//! In two cases a command may or may not take effect, so both possibilities are tracked:
+//!
+//! - It was sent in a client session, which deduplicates retries. It may be a duplicate, or the session may have
+//!   expired.
+//! - An earlier pending entry may have removed the operator who sent it, or changed their roles.
+//!
+//! If the result is uncertain, the command waits for a cross-region majority like any other. Nothing is persisted.
 
 use std::collections::{BTreeMap, BTreeSet};
 

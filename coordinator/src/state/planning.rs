@@ -1,11 +1,15 @@
-//! Builds the run planner's input, one [`SourceView`] per source, from the state rows. Read-only.
+//! Reads the cluster state to build the input of the planner, which decides when backups run. The input is one
+//! [`SourceView`] per source. Nothing is written.
 //!
-//! Validated backup policies depend on time zone data, which may differ between members, so they are not stored as
-//! rows. The caller keeps them in a [`TermsCache`] and gets a list of the sources that are missing from the cache.
+//! The planner needs each backup policy in its validated form. That form is not replicated, because it depends on time
+//! zone data, which may differ between members. The caller keeps the validated policies in a [`TermsCache`], and this
+//! module reports the sources that are missing from that cache.
 //!
-//! `not_before` is never set here: only the leader knows whether an agent is available, so postponing an attempt is
-//! left to the `scheduler` module. A captured (`Durable`) run counts as failed, and is retried, while its snapshot
-//! waits for copies. Once the snapshot is protected, the run counts as succeeded.
+//! A view's `not_before` field, which postpones the next attempt, is left for the `scheduler` module to set. Only the
+//! leader knows whether an agent is available.
+//!
+//! A captured (`Durable`) run counts as failed while its snapshot has too few copies, so the planner retries it. Once
+//! the snapshot has enough copies (is protected), the run counts as succeeded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -14,6 +14,7 @@ use crate::id::{ClusterEpoch, MemberId};
 use crate::state::audit::AuditEvents;
 use crate::state::base::actor::Actor;
 use crate::state::base::counters::{Counter, count};
+pub use crate::state::base::rows::PAGE_ROWS_MAX;
 use crate::state::base::rows::{Rows, Table, Unreadable};
 use crate::state::base::tables;
 use crate::state::base::text::{JurisdictionName, Name, SourceName, Subject};
@@ -35,9 +36,6 @@ use crate::state::registry::places::{JurisdictionRow, Jurisdictions, RegionRow, 
 use crate::state::registry::sources::{RetiredRow, RetiredSources, SourceNames, SourceRow, Sources};
 use crate::state::schedule::runs::{HostGroupRow, HostGroups, RunRow, Runs, ScheduleRow, Schedules, SourceRuns};
 use crate::state::schedule::source_move::{MoveRow, Moves};
-
-/// Maximum number of rows on one page.
-pub const PAGE_ROWS_MAX: usize = 1_000;
 
 /// One page of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,12 +1,16 @@
 //! The encoding of a request in the Raft log.
 //!
+//! A request is a command with a header that says who sent it and when. Its byte layout:
+//!
 //! ```text
-//!   version   1   1
-//!   request       postcard of: session and sequence, acknowledged below, actor, decision, stamp
-//!   command       postcard of the command, to the end
+//!   field     bytes      content
+//!   version   1          always 1
+//!   header    variable   all fields of `Request` except the command, serialised with postcard:
+//!                        session (with sequence number), acknowledged_below, actor, decision, stamp
+//!   command   the rest   the command, serialised with postcard
 //! ```
 //!
-//! Decoding is bounded and strict. Any bytes decode to a request or a rejection, with the same result on every member.
+//! Decoding is strict and limits the input size. Any input yields a request or a rejection, the same on every member.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{ClientSession, RequestDigest};

@@ -1,14 +1,13 @@
-//! The integrity scan, which recomputes the digest of all rows while the store is in use.
+//! The integrity scan, which finds corrupt or missing rows in the state store while the store is in use.
 //!
-//! ```text
-//! first key ───────── scanned ─────────► next ─────── not yet ───────► last key: compared with the stored digest
-//!                        ▲
-//!            flushes update this part too
-//! ```
+//! Ordinary reads are not enough. They detect a corrupt value only if its row is read, which may never happen. They
+//! can't detect a row that is hidden by a corrupt key.
 //!
-//! Without the scan, a corrupt value is detected only when it is read, which may be never, and a row hidden by a
-//! corrupt key is not detected by reads at all. The scan covers all rows, a few at a time, concurrently with flushes: a
-//! change to a row that was already scanned updates the scan's digest in the same way as it updates the stored digest.
+//! The store keeps a digest of all its rows. The scan recomputes that digest, a few rows at a time in key order. After
+//! the last key, it compares the two digests.
+//!
+//! Writes (flushes) continue during the scan. If a write changes a row that has already been scanned, it updates the
+//! scan's digest in the same way as it updates the stored digest.
 
 use std::ops::ControlFlow;
 

@@ -1,16 +1,16 @@
 //! Converts `redb` panics on a corrupt file into errors.
 //!
-//! `redb` panics on an inconsistent file when it is opened, read, written or closed. That indicates corruption, not a
-//! bug in this process. This module is the only place that catches such a panic. It also lets the process's panic hook
-//! recognise these panics, so that the hook does not abort on them. A database that has panicked is never called again:
-//! the caller abandons the file.
+//! `redb` may panic when it opens, reads, writes or closes an inconsistent file. That indicates corruption, not a bug
+//! in this process. Only this module catches such a panic. It also lets the process's panic hook recognise these
+//! panics, so that the hook does not abort on them. After a panic, the caller must never use the database again.
 //!
-//! **A corrupt database is not closed.** `redb` writes on close, which may panic, and may panic again while unwinding.
-//! A double panic can't be caught, and would abort the process before the member is quarantined. The database is leaked
-//! instead, with its open file and memory, for the short time until the process exits.
+//! `redb` may panic a second time while unwinding. Such a double panic can't be caught. It would abort the process
+//! before the member is quarantined (taken out of service because of its corrupt state). There are two precautions:
 //!
-//! **A panic callback** covers corruption that first appears during a write, which can also abort the process with a
-//! double panic. The callback runs at the first panic, before unwinding.
+//! - **A corrupt database is not closed**, because `redb` writes on close, which can cause a double panic. Its open
+//!   file and memory are leaked for the short time until the process exits.
+//! - **The caller can register a callback**, which runs at the first panic, before unwinding. It lets the caller react
+//!   to corruption that first appears during a write, even if a double panic follows.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Deref;

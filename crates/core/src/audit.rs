@@ -1,26 +1,30 @@
-//! The tamper-evident audit log: each request, its actor, the decision and the result.
+//! The tamper-evident audit log. Each *event* records a request, its sender, whether it was allowed, and its result.
 //!
-//! This module defines the event encoding, the Merkle tree over the events, its proofs, signed checkpoints, and two
-//! self-contained documents: the export of a whole log and the proof of one event. It stores nothing, signs only what
-//! it is given, and reads no clock. The same events in the same order give the same root on every replica, so a
-//! differing root itself indicates a fault. `docs/spec/audit-log.md` specifies the formats byte for byte.
+//! The events are the leaves of a Merkle tree, so changing an event changes the root. A *checkpoint* states the tree's
+//! size and root, and is published in a text format called a *signed note*. Third parties (*witnesses*) can cosign it.
+//! A [`Frontier`] holds the few subtree hashes that are needed to append an event and to compute the root.
+//!
+//! This module defines these formats, the Merkle proofs, and two self-contained documents: the export of a whole log
+//! and the proof of one event. `docs/spec/audit-log.md` specifies them byte for byte. The data flow:
 //!
 //! ```text
 //!   event ──bytes──► leaf hash ──append──► frontier ──root──► checkpoint ──sign──► signed note ◄── cosignatures
-//!                        │                    │ complete                                │
+//!                        │                    │ hashes of full subtrees                 │
 //!                        ▼                    ▼                                         ▼
-//!                   rows of hashes, kept by the store ──► paths ──► proof of one event, export of all
+//!                   hashes that the caller stores ──► Merkle paths ──► proof of one event, export of the log
 //! ```
 //!
-//! Hashing follows RFC 6962 and RFC 9162, with SHA-256. Notes, checkpoints, cosignatures and the tile width follow C2SP
-//! (`signed-note`, `tlog-checkpoint`, `tlog-cosignature`, `tlog-tiles`), so that third-party witnesses can cosign them
-//! and third-party tools can read them.
+//! The module stores nothing, signs only what it is given, and reads no clock. The caller must store the events
+//! durably: a frontier is only as reliable as the events appended to it. The same events in the same order give the
+//! same root on every replica, so a differing root indicates a fault.
 //!
-//! If only the log's operator signs a checkpoint, the signature proves only that the log has not changed since that
-//! checkpoint. To know that all readers see the same history, a reader must keep an earlier checkpoint, or trust a
-//! cosigner that keeps one.
+//! Hashing follows RFC 6962 and RFC 9162, with SHA-256. Notes, checkpoints, cosignatures and the grouping of stored
+//! hashes follow the C2SP specifications for transparency logs (`signed-note`, `tlog-checkpoint`, `tlog-cosignature`,
+//! `tlog-tiles`). Third-party witnesses and tools can therefore cosign and read them.
 //!
-//! Durability is the store's responsibility: a [`Frontier`] is only as reliable as the events that were appended to it.
+//! The log's own signature proves only that the log has not changed since that checkpoint. The log's operator could
+//! still show different histories to different readers. To detect that, a reader must keep an earlier checkpoint, or
+//! trust a witness that keeps one.
 
 mod base64;
 mod merkle;

@@ -1,16 +1,16 @@
 //! Blobs: opaque bytes, stored whole or split into content-defined chunks.
 //!
-//! A blob's id is the keyed hash of its content, independent of chunking. A chunk's id is the keyed hash of the chunk.
-//! A blob of up to [`BLOB_WHOLE_BYTES_MAX`] is one object. A longer one is a list of chunks, so that a small change
-//! stores little new data.
+//! A blob of up to [`BLOB_WHOLE_BYTES_MAX`] bytes is stored as one object. A longer blob is stored as chunks and a list
+//! of those chunks, so that a small change adds little new data. The two encodings, where `*` means once per chunk:
 //!
 //! ```text
 //!   whole blob  = content
-//!   chunk list  = varint(content length)  varint(chunks)  ( varint(length)  chunk id (32) )*
+//!   chunk list  = varint(content length)  varint(chunk count)  ( varint(chunk length)  chunk id (32 bytes) )*
 //! ```
 //!
-//! Equal content gives an equal list, because chunk boundaries depend only on the content and the source's key. A
-//! reader recomputes every id, and holds one chunk in memory at a time.
+//! A blob's id is the keyed hash of its whole content, independent of chunking. A chunk's id is the keyed hash of the
+//! chunk. Equal content gives an equal chunk list, because chunk boundaries depend only on the content and the source's
+//! id key. A reader recomputes every id to verify it, and holds one chunk in memory at a time.
 
 mod encoder;
 mod splitter;

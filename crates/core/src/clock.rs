@@ -1,19 +1,21 @@
-//! Estimates the true time from the clocks of the cluster's members. The result is always an interval.
+//! Estimates the true time from the clocks of the cluster's members, because this machine's wall clock may be wrong.
 //!
-//! ```text
-//!   four timestamps of one probe ─► Bound ─► latest per member ─► majority intersection ─► Estimate ─► Interval
-//!                                                  ▲
-//!   a suspend, a clock jump or a response that ────┘ discards the earlier bounds
-//!   contradicts an earlier one
-//! ```
+//! The caller decides which members to query, and how. This module only computes the result, which is an interval:
 //!
-//! This module holds only the rules; the caller decides which members to query, and how. The estimate is tied to the
-//! machine's monotonic clock, so setting the wall clock changes only the reported skew.
+//! 1. Each time request to a member yields four timestamps, as in NTP. They give a `Bound`: a range for the true time.
+//! 2. Each member's latest bounds are kept. All are discarded if this machine is suspended, if its clock jumps, or if a
+//!    response contradicts an earlier one.
+//! 3. The times on which a majority of the members agree form the `Estimate`.
+//! 4. The estimate turns a reading of this machine's monotonic clock into an `Interval`. Setting the wall clock
+//!    therefore changes only the reported skew.
 //!
-//! The interval contains the true time if more than half of the queried members are correct: their clocks are within
-//! the error that they report, or [`MEMBER_ERROR`] if they report none. The algorithm neither needs to know nor finds
-//! out which members are faulty, so a faulty majority goes unnoticed. The machine's monotonic clock is assumed to drift
-//! by at most [`DRIFT_PPM`]. No safety property depends on any of this, and nothing is kept across a restart.
+//! The interval contains the true time under two assumptions:
+//!
+//! - More than half of the queried members have a clock that is within the error that they report ([`MEMBER_ERROR`] if
+//!   they report none). The algorithm does not identify faulty members, so a faulty majority goes unnoticed.
+//! - This machine's monotonic clock drifts by at most [`DRIFT_PPM`].
+//!
+//! No safety property depends on the estimate, and nothing is kept across a restart.
 
 mod bound;
 mod estimate;

@@ -1,15 +1,17 @@
-//! The backup policy of a source: its objectives, and when its runs may start.
+//! The backup policy of a source: its objectives, such as the RPO, and when its runs may start.
 //!
-//! ```text
-//!   BackupPolicy ──validate(zones)──► ValidatedPolicy ──► crate::schedule
-//!   as written, untrusted             checked, zones resolved
-//! ```
+//! A policy has two forms:
 //!
-//! This module defines the policy as it appears in configuration and in the replicated state, and the validation that
-//! turns it into a [`ValidatedPolicy`]. The planner accepts only a [`ValidatedPolicy`], so it never sees an unchecked
-//! number, an empty set of weekdays or an unknown time zone. A policy contains no clock and no time zone data. The
-//! caller supplies the zone data; UTC and fixed offsets work without it. Nothing is persisted here: the catalogue
-//! stores policies, and each [`ValidatedPolicy`] is rebuilt from a stored policy.
+//! - `BackupPolicy` is the policy as written in configuration and in the cluster state. It is untrusted.
+//! - [`ValidatedPolicy`] is the result of `BackupPolicy::validate`, which checks the policy and resolves its time
+//!   zones.
+//!
+//! The run planner (`crate::schedule`) accepts only a [`ValidatedPolicy`]. It therefore never sees an unchecked number,
+//! an empty set of weekdays or an unknown time zone.
+//!
+//! A policy contains no clock and no time zone data. The caller supplies the zone data; UTC and fixed offsets work
+//! without it. Nothing is persisted here: the coordinator stores the written form, and each [`ValidatedPolicy`] is
+//! rebuilt from that.
 
 mod bounds;
 mod labels;

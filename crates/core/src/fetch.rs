@@ -1,13 +1,12 @@
 //! The protocol with which an authorised reader fetches a source's files from a depot.
 //!
-//! ```text
-//!   reader ──Open, then requests──► depot
-//!          ◄──one response each, in order──
-//! ```
+//! The reader sends an `Open` frame and then its requests. The depot sends one response to each, in order. A fetch
+//! connection is set up like an upload connection; the depot tells them apart by the kind of the first frame.
 //!
-//! This module defines the wire encoding and its limits. A fetch connection starts like an upload connection, and the
-//! kind of its first frame distinguishes the two. The protocol is read-only, and the data is encrypted under keys that
-//! the depot lacks. The caller handles authorisation. `docs/spec/wire-protocol.md` specifies the frames byte by byte.
+//! The protocol is read-only, and the files are encrypted under keys that the depot lacks.
+//!
+//! This module defines only the wire encoding and its limits. The caller handles authorisation.
+//! `docs/spec/wire-protocol.md` specifies the frames byte by byte.
 
 use crate::codec::{Malformed, Reader};
 use crate::id::{PackId, SourceId};

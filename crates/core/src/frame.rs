@@ -1,21 +1,25 @@
-//! Frames: groups of objects that are compressed and encrypted together.
+//! Frames: groups of objects, such as Merkle tree leaves and nodes, that are compressed and encrypted together in a
+//! pack.
 //!
-//! Small leaves and nodes compress two to three times better together than alone, so they share a frame of at most
-//! [`FRAME_BYTES_TARGET`] plaintext bytes. A larger object gets its own frame. Writing has three pure steps, so that
-//! compression can run on any thread while packs are written in order:
+//! Small objects compress two to three times better together than alone, so they share a frame of at most
+//! [`FRAME_BYTES_TARGET`] plaintext bytes. A larger object gets its own frame. An object's *slot* is its index within
+//! its frame.
+//!
+//! Writing has three pure steps: group, compress and encrypt. They are separate so that compression can run on any
+//! thread while packs are written in order. The types involved in writing (top) and reading (bottom):
 //!
 //! ```text
 //!   objects ──FrameBuilder──► PlainFrame ──Compressor──► CompressedFrame ──PackWriter──► ciphertext
 //!                                          (any thread)                 └──PackWriter──► ciphertext (local cache)
-//!   ciphertext ──PackReader──► compressed bytes ──Decompressor──► Frame ──► objects by slot
 //!
-//!   plain frame  = object*
-//!   object       = kind (1)  varint(body length)  body
+//!   ciphertext ──PackReader──► compressed bytes ──Decompressor──► Frame ──► objects by slot
 //! ```
 //!
-//! An object's *slot* is its index within its frame. This module uses no keys or secrets: other modules compute ids and
-//! encrypt. A reader parses a frame only after it has been decrypted and authenticated, and still enforces the bounds
-//! in [`crate::limits`].
+//! Before compression, a frame is a sequence of objects. Each is encoded as its kind (one byte), the length of its body
+//! (a varint), and the body.
+//!
+//! This module uses no keys or secrets: other modules compute ids and encrypt. A reader parses a frame only after it
+//! has been decrypted and authenticated, and still enforces the bounds in [`crate::limits`].
 
 mod builder;
 mod envelope;

@@ -1,20 +1,21 @@
-//! The graph of references between records: finds the records that a record refers to (its targets), and the records
-//! that refer to it.
+//! The graph of references between records, such as foreign keys. It finds the records that a record refers to (its
+//! targets), and the records that refer to it.
 //!
-//! This module is pure. Records are passed as canonical bytes, so they can come from a snapshot or from a live
+//! This module is pure. Records are passed in their canonical encoding, so they can come from a snapshot or from a live
 //! database. Nothing is written, and targets are not assumed to exist.
 //!
-//! ```text
-//!  rules ([references] of a profile) ─┐
-//!  schemas of all classes ────────────┼─► GraphBuilder ── wants() ──► records of registry and field classes
-//!                                     │        │  ◄── take(class, record) ──┘
-//!                                     │        ▼ build()
-//!                                     └── ReferenceGraph ── references(class, record, large) ──► [Resolved]
-//!                                              ├─────────── incoming(class, record) ──► [Incoming]: references to it
-//!                                              └─────────── plan(class) ──► the columns that a check reads
-//! ```
+//! To build the graph:
 //!
-//! `large` holds the contents of the record's blob cells, in order, as the connector crate's `field_values` takes them.
+//! 1. Create a `GraphBuilder` from the schemas of all classes and the rules in a profile's `[references]` section.
+//! 2. Call `wants()`. It lists the classes whose records define the application's object types and custom fields.
+//! 3. Pass each record of those classes to `take(class, record)`, then call `build()`.
+//!
+//! The resulting `ReferenceGraph` has three queries:
+//!
+//! - `references(class, record, large)` returns the references from a record, as `Resolved` values. `large` holds the
+//!   contents of the record's blob cells, in order, as for `field_values` in the connector crate.
+//! - `incoming(class, record)` describes the references to a record, as `Incoming` values.
+//! - `plan(class)` returns the columns that must be read to check the references of a class.
 
 pub mod rules;
 mod names;

@@ -1,8 +1,8 @@
-//! Identifiers. Each kind has its own type, so that a node's id can't be used to request a leaf.
+//! Identifiers. Each kind has its own type, so that, for example, a tree node's id can't be used to request a leaf.
 //!
-//! The caller generates random ids from injected entropy. Derived ids (digests) come from [`crate::digest`]. All ids
-//! are displayed as lower-case hexadecimal, and serialised that way in human-readable formats. Binary formats store the
-//! raw bytes.
+//! An id is either random or derived. The caller generates random ids from an injected source of randomness. Derived
+//! ids are digests, which come from [`crate::digest`]. All ids are displayed as lower-case hexadecimal, and serialised
+//! that way in human-readable formats. Binary formats store the raw bytes.
 
 use std::fmt;
 use std::str::FromStr;

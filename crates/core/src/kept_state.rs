@@ -1,15 +1,17 @@
-//! The header of a backup file of the coordinator cluster's state.
+//! Identifies a backup file of the coordinator's state, for components that store such files but can't interpret them.
+//!
+//! The file has this layout, with big-endian numbers:
 //!
 //! ```text
-//!   magic      16       "strongroom-state"
-//!   version    1        1
-//!   header     4 + n    length, then JSON that identifies the state
-//!   rows                to the end, a Zstandard frame with a checksum
+//!   field     bytes      content
+//!   magic     16         "strongroom-state"
+//!   version   1          1
+//!   header    4 + n      the length n, then n bytes of JSON that identify the backup
+//!   rows      the rest   the coordinator's state, as one Zstandard frame with a checksum
 //! ```
 //!
-//! Numbers are big-endian. This module is for components that store such files but can't interpret the coordinator's
-//! state rows in them. It reads the cluster's identity and the last Raft log index. Only the coordinator interprets the
-//! other header fields.
+//! From the header, this module reads the cluster's identity and the index of the last Raft log entry in the backup.
+//! Only the coordinator interprets the other header fields and the rows.
 
 use std::io::{self, BufReader, Read, Write};
 

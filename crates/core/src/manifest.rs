@@ -1,14 +1,18 @@
-//! Manifests: one file per snapshot, with a signed plaintext head and an encrypted body.
+//! Manifests: the files that describe snapshots, one file per snapshot.
+//!
+//! A manifest has a signed plaintext *head* and an encrypted *body*. This is the file's layout, with sizes in bytes:
 //!
 //! ```text
-//!   magic (8)  head length (4)  head  signature (64)  encrypted body
-//!   53 52 4d 41 4e 49 0d 0a     clear                 AES-256-GCM under its own data key
+//!   field:     magic (8)                 head length (4)   head        signature (64)   body
+//!   content:   53 52 4d 41 4e 49 0d 0a                     plaintext                    AES-256-GCM, own data key
 //! ```
 //!
-//! The head holds opaque ids, roots, sizes and the list of required packs, which is stored as a difference from the
-//! previous manifest's list. That is enough to rebuild a catalogue and to collect garbage without any key. The head is
-//! signed with the source's key and chained by sequence number and hash. Names, schemas and per-class counts are in the
-//! body, whose hash is in the head.
+//! The head has enough information to rebuild the catalogue of snapshots and to collect garbage without any key. It
+//! holds opaque ids, roots, sizes and the list of packs that the snapshot needs. That list is stored as a difference
+//! from the previous manifest's list. Names, schemas and per-class counts are in the body.
+//!
+//! The head is signed with the source's key, and includes the body's hash. A sequence number and the previous head's
+//! hash link it to the source's previous manifest. Reading a manifest takes three steps:
 //!
 //! ```text
 //!   bytes ──parse──► UnverifiedManifest ──verify(signers, predecessor)──► VerifiedManifest ──open_body(keys)──► body
@@ -17,8 +21,8 @@
 //! Only a verified manifest's head can be trusted. The unverified manifest's accessor is therefore named
 //! `claimed_head`.
 //!
-//! Version 1 is self-contained. Version 2 is a delta manifest: its head only summarises the classes, and its body is
-//! compressed against that of an earlier manifest of the same chain, its base.
+//! A manifest in format version 1 is self-contained. Version 2 is a *delta manifest*: its body is compressed against
+//! the body of an earlier manifest of the same chain, called its *base*. Its head has only a summary of the classes.
 
 mod bases;
 mod body;

@@ -1,12 +1,15 @@
-//! Unkeyed hashes: Merkle roots over ciphertext, hashes of plaintext heads, and ids of public data.
+//! Hashes that need no key: Merkle roots over ciphertext, hashes of manifest heads, and ids of public data.
 //!
-//! BLAKE3 suite: the BLAKE3 hash of the bytes. It is itself the root of a binary tree over 1 KiB chunks, so any range
-//! can later be proven with a Merkle path. FIPS suite: the SHA-256 tree of RFC 6962 over blocks of 64 KiB. A leaf is
-//! `SHA-256(00 ‖ block)` and a node is `SHA-256(01 ‖ left ‖ right)`. The left subtree has the largest power of two of
-//! blocks that leaves the right subtree non-empty. Empty input hashes to `SHA-256("")`.
+//! The Merkle root of a byte string depends on the cipher suite:
 //!
-//! None of these hashes is a secret or a content id. Content ids are keyed ([`crate::digest`]), since an unkeyed hash
-//! would let an attacker confirm guessed content.
+//! - The BLAKE3 suite uses the BLAKE3 hash. That hash is already the root of a binary tree over 1 KiB chunks, so a
+//!   Merkle path can later prove that any byte range belongs to the input.
+//! - The FIPS suite uses the SHA-256 tree of RFC 6962 over blocks of 64 KiB. A leaf is `SHA-256(00 ‖ block)` and an
+//!   inner node is `SHA-256(01 ‖ left ‖ right)`. In a tree of n blocks, the size of the left subtree is the largest
+//!   power of two below n. Empty input hashes to `SHA-256("")`.
+//!
+//! None of these hashes is a secret, and none identifies backed-up content. Content ids use keyed hashes
+//! ([`crate::digest`]), since an unkeyed hash would let an attacker confirm guessed content.
 
 use aws_lc_rs::digest;
 

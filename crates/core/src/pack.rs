@@ -1,22 +1,27 @@
-//! Packs: immutable encrypted files of frames. This module is sans-I/O: it only consumes and produces bytes.
+//! Packs: the immutable, encrypted files that store the data of snapshots. This module does no I/O itself.
+//!
+//! A pack holds *objects*, such as the leaves of Merkle trees. Objects are grouped into *frames*, each of which is
+//! compressed and encrypted as a unit. One random *data key* encrypts the whole pack. The file has this layout:
 //!
 //! ```text
 //!   ┌────────┬─────────┬─────┬─────────┬────────┬─────────┬─────────┬──────┐
 //!   │ header │ frame 0 │  …  │ frame n │ footer │ padding │ trailer │ root │
 //!   └────────┴─────────┴─────┴─────────┴────────┴─────────┴─────────┴──────┘
-//!     clear    └────────────── encrypted, one data key ───────────┘   clear
+//!  plaintext └──────────── encrypted under the data key ────────────┘ plaintext
 //!
-//!   header   the recipient key, the scope and the wrapped data key; fixed length per cipher suite
-//!   footer   the directory: lengths of frames, kinds and hints of objects
+//!   header   the encrypted data key, the id of the key that decrypts it, and the pack's scope (cipher suite,
+//!            home domain, environment and allowed locations); fixed length per cipher suite
+//!   footer   the directory: each frame's length, and each object's kind and hint (a prefix of its id)
 //!   padding  encrypted zeros, so that the file size reveals little
 //!   trailer  the location of footer and padding; fixed length, so that a reader can start at the end of the file
 //!   root     Merkle root over all bytes before it, so that a scrub needs no key
 //! ```
 //!
-//! Each pack has a fresh data key, is written once from start to end, and is never encrypted again. After a crash it is
-//! discarded, and its contents go into a new pack under a new key. The agent's local snapshot cache uses the same
-//! format under the host key. All input is untrusted until it is authenticated. The reader recomputes object ids and
-//! does not trust hints, the id prefixes by which the directory lists objects.
+//! Each pack has a fresh data key, is written once from start to end, and is never encrypted again. After a crash, an
+//! unfinished pack is discarded, and its contents go into a new pack under a new key. The agent's local snapshot cache
+//! uses the same format under the host key.
+//!
+//! A reader trusts no input until it is authenticated. It recomputes each object's id instead of trusting the hint.
 
 mod directory;
 mod header;

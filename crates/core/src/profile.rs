@@ -1,15 +1,14 @@
-//! Profiles: declarative descriptions of the product that uses a source's database, and how they apply to the source's
-//! classes.
+//! Profiles, which decide which classes of a source are backed up, and with which settings.
 //!
-//! This module is pure: it takes a profile as a parsed document, and a source as the schemas of its classes. A class is
-//! excluded from a snapshot only if a rule selects it by name or pattern. If an included class has a declared foreign
-//! key to another class, that class is always included too.
+//! A profile is a declarative description of the application that uses a source's database. This module does no I/O:
+//! its inputs are the parsed profile document and the schemas of the source's classes. There are three steps:
 //!
-//! ```text
-//!  document ──► Profile ──check──► usable      schemas ──► fit ──► Scope ─┐
-//!                  └──────────────────────────────────────────────────────┴─► Selection: each class's settings,
-//!                                                                             whether it is included, and why
-//! ```
+//! 1. The document is deserialised into a `Profile`, which `check` validates.
+//! 2. `recognise` finds the SQL schemas that hold the tables of the application, and returns them as a `Scope`.
+//! 3. The profile and the scope give a `Selection`: each class's settings, whether the class is included, and why.
+//!
+//! A class is excluded from a snapshot only if a rule selects it by name or pattern. If an included class has a
+//! declared foreign key to another class, that other class is always included too.
 
 mod change_log;
 mod check;

@@ -1,13 +1,17 @@
 //! Receipts: a depot's signed statements that it stores packs durably.
 //!
+//! One receipt covers all packs of one upload to one depot. This module defines the message that the depot signs. In
+//! this layout, sizes are in bytes and numbers are big-endian:
+//!
 //! ```text
-//!   root      Merkle root over the packs, ascending by id:   pack id 16, root over its ciphertext 32
-//!   signed    "strongroom v1 receipt" 00   profile 1   depot 16   source 16   epoch 8   count 4   root 32
+//!   message = "strongroom v1 receipt" 00  cipher suite (1)  depot id (16)  source id (16)
+//!             upload epoch (8; not a key epoch)  pack count (4)  root (32)
+//!   root    = Merkle root over one entry per pack, sorted by pack id
+//!   entry   = pack id (16)  Merkle root of the pack's ciphertext (32)
 //! ```
 //!
-//! This module defines the signed bytes; numbers are big-endian. One receipt covers all packs of one upload in one
-//! depot. It includes each pack's ciphertext root, so that the depot can later be asked to prove with Merkle paths that
-//! it still holds the pack. The caller chooses the depot's signing key and decides how far to trust a receipt.
+//! Because the receipt covers each pack's Merkle root, the depot can later be asked for Merkle paths that prove that it
+//! still holds the pack. The caller chooses the depot's signing key and decides how far to trust a receipt.
 
 use crate::digest::CipherSuite;
 use crate::id::{DepotId, MerkleRoot, PackId, SourceId};

@@ -1,15 +1,19 @@
-//! Records: typed rows in one canonical encoding, with their order-preserving keys and their schema.
+//! Records: the canonical encoding of database rows, with their order-preserving keys and their schema.
 //!
-//! A record is the list of its (column id, value) pairs, without NULLs and without types. Equal rows have equal bytes,
-//! regardless of the engine state that they were read from. The schema is stored separately from the records, so adding
-//! a column changes no record.
+//! Equal rows encode to equal bytes, regardless of the database engine's internal state. A record is a list of *cells*:
+//! one (column id, value) pair for each column that is not NULL. Types are stored separately in the schema, so adding a
+//! column changes no record. The schema gives each column a *codec*, which encodes its values.
+//!
+//! A long value is stored outside the record, as a *blob*. The layout is as follows, where `*` means repetition:
 //!
 //! ```text
-//! record  = cell*                          ascending column ids
-//! cell    = varint(column id − previous id)  varint(value length << 2 | kind)  value
-//! kind    = 0 canonical form of the column's codec · 1 the source's text, verbatim
-//!           2, 3 reference to a blob that holds what 0 or 1 would
-//! blob    = blob id (32)  varint(content length)
+//! record    = cell*                        sorted by column id
+//! cell      = varint(column id − previous column id)  varint(value length << 2 | kind)  value
+//! value     = kind 0: the value as the column's codec encodes it
+//!             kind 1: the source's text, verbatim
+//!             kind 2: a reference to a blob that holds a value of kind 0
+//!             kind 3: a reference to a blob that holds a value of kind 1
+//! reference = blob id (32 bytes)  varint(content length)
 //! ```
 
 mod cell;

@@ -1,25 +1,26 @@
-//! The scheduler: which sources run now, which wait and why, and which are overdue.
+//! The scheduler: decides which sources start a backup now, which wait and why, and which are overdue.
 //!
-//! ```text
-//!   catalogue ──views──┐
-//!   clock ─────now─────┼──► plan ──► Plan { start, queue, refused, missed, debts, overruns, next_wake_ms }
-//!   operator ──caps────┘      │
-//!                             └ each source is evaluated: ready │ waiting, with a reason and a time │ refused
-//! ```
+//! This module is stateless. Its function `plan` takes the current time, the operator's concurrency limits, and a
+//! `SourceView` with each source's run history. It classifies each source as ready, waiting (with a reason and a time)
+//! or refused. The resulting `Plan` lists:
 //!
-//! This module is stateless. Each source's run history is passed in as a `SourceView`, and the leader writes the plan's
-//! decisions to the Raft log before any run starts. If a leader fails, its plan is computed again.
+//! - the runs to start, to queue and to refuse;
+//! - missed runs, overdue sources, and runs that are taking too long;
+//! - when to plan again.
 //!
-//! Two measures of time are kept separate. *Durations* (overdue time, backoff, run time) use cluster time. *Calendars*
-//! (windows, blackouts and scheduled times, which are called *slots*) necessarily use the wall clock. A jump of the
-//! wall clock can only make a run early or late:
+//! The coordinator's leader writes these decisions to the Raft log before any run starts. If the leader fails, the plan
+//! is computed again.
 //!
-//! - The run for one period (one slot of the schedule) is started at most `attempts_max` times, and never again after a
-//!   success.
-//! - A source's period numbers only increase, so a clock that goes back repeats none of them.
-//! - A clock that jumps ahead causes one run, and a count of the missed periods.
-//! - A clock that was ahead and is corrected does not stall a source. Slots then count from the start of the source's
-//!   last run, which is mapped to the corrected clock through cluster time.
+//! Durations (overdue time, backoff, run time) use cluster time. Calendar rules (scheduled times, backup windows and
+//! blackouts) have to use the wall clock. A scheduled time is called a *slot*, and the number that identifies its run
+//! is a *period*. A jump of the wall clock can only make a run early or late:
+//!
+//! - Each period's run is attempted at most `attempts_max` times, and never again after a success.
+//! - If the clock goes back, no period is repeated, because a source's period numbers only increase.
+//! - If the clock jumps ahead, one run starts. The skipped periods are counted as missed.
+//! - If a clock that was ahead is set right, the source's last run seems to be in the future. The source does not stall
+//!   until that time. The scheduler uses cluster time to work out when the run really started, and resumes with the
+//!   slots after that.
 
 mod caps;
 mod due;

@@ -1,20 +1,21 @@
-//! Encryption, signatures and key management.
+//! Encryption, signatures of manifest heads, and key management.
 //!
-//! This module provides HPKE to a domain's epoch key, authenticated encryption under a data key that is used for one
-//! pack only, the keyring that stores the epochs' wrapped private keys, and the signatures of manifest heads. It reads
-//! no files, and the caller supplies all randomness except the FIPS suite's nonces. Secrets are zeroised on drop and
-//! never printed. In identifiers, *seal* means encrypt and *open* means decrypt.
+//! In identifiers, *seal* means encrypt and *open* means decrypt. Three levels of keys protect a pack:
 //!
-//! ```text
-//!   key service ──unwrap──► epoch private key ──HPKE open──► data key ──AES-256-GCM──► frames of one pack
-//!   (key file, token …)     (keyring, keys/)                 (pack header)
+//! 1. The pack's contents are encrypted with AES-256-GCM under a *data key*, which is used for that pack only.
+//! 2. The data key is encrypted to the public key of an epoch with HPKE (hybrid public key encryption). The result is
+//!    stored in the pack's header.
+//! 3. The epoch's private key is wrapped by a *key service*, such as a key file or a hardware token. The result is
+//!    stored in the keyring, under `keys/`.
 //!
-//!   agent: epoch public key ──HPKE seal──► data key of a new pack          can't decrypt what left the host
-//!          host key         ──AES-256-GCM─► data key of a cache pack       decrypts only on this host
-//! ```
+//! An agent has only the epoch's public key, so it can't decrypt the packs that it uploads. For packs in its local
+//! cache, it encrypts the data key with AES-256-GCM under the host key instead. Only that host can decrypt those packs.
 //!
-//! Ciphertext is bound to its [`Scope`]: cipher suite, home domain, environment and allowed locations. Ciphertext that
-//! is moved to another scope, pack or position fails to decrypt.
+//! Ciphertext is bound to its [`Scope`]: cipher suite, home domain, environment and allowed locations. Decryption fails
+//! if the ciphertext is moved to another scope, another pack or another position in its pack.
+//!
+//! This module reads no files. The caller supplies all randomness, except for the nonces of the FIPS cipher suite.
+//! Secrets are zeroised on drop and never printed.
 
 mod aead;
 pub mod hpke;

@@ -1,19 +1,24 @@
-//! Record trees: Merkle search trees whose shape depends on keys and counts only.
+//! Record trees: the Merkle search trees that hold the records of a class, sorted by key.
+//!
+//! Leaves hold records, and inner *nodes* list their children. A *part* is a leaf or a node. This example shows what is
+//! hashed at each level, where `H` is a keyed hash:
 //!
 //! ```text
-//!            class root = H(parameters, schema digest, top, records)
+//!            class root = H(tree parameters, schema digest, top part, record count)
 //!                 │
-//!               node            level 2: (first key, child id, records) per child
+//!               node            level 2: (first key, child id, record count) per child
 //!              ╱    ╲
-//!           node    node        level 1
+//!           node    node        level 1: as level 2
 //!          ╱  │ ╲   ╱ │ ╲
 //!        leaf leaf leaf leaf    level 0: (key, record digest) per record
 //! ```
 //!
-//! A *part* is a leaf or a node. Equal records give equal roots, regardless of history: borders come from keyed hashes
-//! of keys ([`cutter`]), and ids from contents ([`leaf`], [`node`]). A part's stored *form*, full or a delta against an
-//! earlier version ([`delta`], [`lineage`]), does not affect any id. A reader recomputes every id and trusts no stored
-//! data ([`reader`]).
+//! The [`reader`] trusts no stored data and recomputes every id. Equal records give equal roots, regardless of history:
+//!
+//! - The tree's shape depends only on the records' keys and their number. The borders between parts are chosen by keyed
+//!   hashes of those keys ([`cutter`]).
+//! - A part's id depends only on its contents ([`leaf`], [`node`]). It does not depend on the part's stored *form*,
+//!   which is either full or a delta against an earlier version ([`delta`], [`lineage`]).
 
 pub mod block;
 pub mod cutter;

@@ -1,19 +1,23 @@
 //! The upload protocol, which transfers packs and manifests from an agent to a depot over any network.
 //!
+//! The agent's `Sender` and the depot's `Receiver` exchange messages, called *frames*, over one or more connections,
+//! called *lanes*. `PackCheck` validates each pack as it arrives. The data flows as follows:
+//!
 //! ```text
-//!   spool ─► Sender ══ lanes: ordered streams of frames ══► Receiver ─► PackCheck ─► the depot's disk
-//!              ▲                                               │
-//!              └────────── kept, receipt, refused ◄────────────┘
+//!   spool ─► Sender ═══════════ frames, over lanes ═══════════► Receiver ─► PackCheck ─► the depot's disk
+//!              ▲                                                   │
+//!              └─────── acknowledgements, receipts, refusals ◄─────┘
 //! ```
 //!
-//! A lane is one connection of an upload. It can be any ordered, bidirectional byte stream: a QUIC stream, a TLS
-//! connection or an in-memory pipe. An upload may have several connections, and survives the loss of any of them. When
-//! a connection breaks, the sender does not know which data arrived, so it queries the depot and resumes from there.
+//! A connection can be any ordered, bidirectional byte stream: a QUIC stream, a TLS connection or an in-memory pipe. An
+//! upload survives the loss of any of its connections. The sender then does not know which data arrived, so it queries
+//! the depot and sends the rest.
 //!
-//! This module defines the wire format and both ends' state machines, which use no clock, socket or file. The peer is
-//! authenticated before the first frame, and the caller decides whether an agent may upload packs for a source. The
-//! depot's responses cover only the source that the upload belongs to. `docs/spec/wire-protocol.md` specifies the
-//! frames byte for byte.
+//! This module defines the wire format and both ends' state machines, which use no clock, socket or file.
+//! `docs/spec/wire-protocol.md` specifies the frames byte for byte.
+//!
+//! The caller authenticates the peer before the first frame, and decides whether an agent may upload packs for a
+//! source. Each upload belongs to one source, and the depot's responses cover only that source.
 
 mod check;
 mod frame;

@@ -1,14 +1,16 @@
-//! Estimates the true time by querying the coordinator members.
+//! Estimates the true time by querying the coordinator's members, because this host's own clock may be wrong.
 //!
-//! ```text
-//! each second   the machine's clocks ──► Timekeeper ──► Estimate ──► subscribers
-//! each minute   members, four times each ───┘
-//! ```
+//! This module decides which members are queried and when. The `Timekeeper` in [`strongroom_core::clock`] computes the
+//! estimate from two inputs:
 //!
-//! This module decides which members are queried and when; [`strongroom_core::clock`] computes the estimate. Each round
-//! opens a connection to every member and closes it again. A member has connection slots for ten thousand hosts, which
-//! is not enough for all hosts to stay connected to every member. Without the true time, this host can't tell whether a
-//! certificate has expired. These connections therefore skip that check, and carry only time queries.
+//! - Once a minute, a *round* queries each member four times.
+//! - Once a second, the machine's clocks are read. The updated `Estimate` is then published to subscribers.
+//!
+//! Each round opens a connection to every member and closes it again. A member accepts connections from ten thousand
+//! hosts at a time, which is not enough for all hosts to stay connected to every member.
+//!
+//! These connections don't check whether a certificate has expired, because that check needs the true time. They
+//! therefore carry only time queries.
 
 use std::mem::discriminant;
 use std::sync::Arc;

@@ -1,9 +1,13 @@
-//! Obtains the first certificate of an agent, a depot or an operator with a join token.
+//! Enrolment: exchanges a join token for the first certificate of an agent, a depot or an operator.
 //!
-//! The steps are: trust the root certificate whose hash is in the token; generate and save a key; exchange the token
-//! for a certificate; write the identity and the root certificate. The certificate is requested for the id that the
-//! cluster assigns or, if it assigns none, for a newly generated id. Only a renewal token replaces an existing
-//! identity. An interrupted enrolment is run again in the same directory with the same token.
+//! 1. Trust the root certificate whose hash is in the token.
+//! 2. Generate a private key and save it.
+//! 3. Request a certificate with the token. It is for the id that the cluster assigns, or else for a newly generated
+//!    id.
+//! 4. Write the *identity* (the key with its certificates) and the root certificate.
+//!
+//! An existing identity is replaced only if the token is a renewal token. To resume an interrupted enrolment, run it
+//! again in the same directory with the same token.
 
 use std::path::Path;
 

@@ -1,14 +1,16 @@
-//! Code that all daemons share.
+//! Code that all daemons share: certificates, connections to the coordinator, clock correction, logging and health
+//! checks.
 //!
-//! ```text
-//! token ──► enrol ──► Home: identity, roots, settings ──► Transport ──► dial ──► members of the coordinator
-//!                       ▲                                    │
-//!                       └──────────── renewal ◄──────────────┘             Notify ──► the service manager
-//! ```
+//! - `enrol` exchanges a join token for the host's first certificate.
+//! - `Home` is the directory that stores the host's key and certificates, the trusted root certificates and the
+//!   settings.
+//! - `Transport` holds these credentials, and `dial` uses it to connect to the coordinator's members.
+//! - `renewal` obtains new certificates over such a connection, and stores them in `Home`.
+//! - `clock` measures the offset between the host's clock and those of the members.
+//! - `Notify` sends notifications to the service manager.
 //!
-//! This crate obtains, stores and renews a host's certificates, connects to members, measures the clock offset against
-//! them, and provides logging and health endpoints. It contains no logic of a member, an agent or a depot, and listens
-//! only for requests to the health endpoints.
+//! This crate contains no logic that is specific to a member, an agent or a depot. It listens only for requests to the
+//! health endpoints.
 
 pub mod clock;
 pub mod console;

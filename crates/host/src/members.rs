@@ -1,7 +1,8 @@
 //! The client with which agents and depots send requests to the coordinator.
 //!
-//! It finds the leader, and retries a request until there is a final response or the timeout expires. Every request
-//! must therefore be idempotent, or belong to a client session in which the coordinator detects duplicates.
+//! The client finds the leader, and retries a request until there is a final response or the timeout expires. The
+//! coordinator may therefore receive a request more than once. Every request must either be idempotent, or belong to a
+//! *client session*: a series of one client's requests, within which the coordinator detects duplicates.
 
 use std::any::Any;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

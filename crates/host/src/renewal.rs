@@ -1,7 +1,11 @@
 //! Renews a host's certificate after half of its lifetime.
 //!
-//! The new key is saved before the certificate request is sent. If the reply is lost, the host can then still prove
-//! that it holds the most recently certified key. Key and certificates are written together before they are used.
+//! A renewal also replaces the host's private key. The steps are:
+//!
+//! 1. Save the new key. This comes first because the coordinator may certify the key and its reply may then be lost.
+//!    The host must still be able to prove that it holds the most recently certified key.
+//! 2. Send the certificate request to the coordinator.
+//! 3. Write the key and the received certificates to disk together, and only then use them.
 
 use std::fs::{File, TryLockError};
 use std::sync::Arc;

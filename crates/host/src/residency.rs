@@ -1,13 +1,16 @@
-//! Data residency on an agent or a depot. Stores the host's jurisdiction and each source's residency policy, and checks
-//! depots against those policies.
+//! Lets an agent or a depot check for itself whether a source's residency policy allows a given depot to store the
+//! source's data.
+//!
+//! The host keeps what it needs for this check in its directory, `DIR`:
 //!
 //! ```text
-//!   DIR/residency/site.json        the host's jurisdiction, as it first received it
-//!   DIR/residency/<source>.json    the source's rules, and its pinned lock
+//!   file                           contents
+//!   DIR/residency/site.json        the host's own jurisdiction, as first received
+//!   DIR/residency/<source>.json    the source's residency rules, and the policy lock that this host has pinned
 //! ```
 //!
-//! An unreadable file stops uploads and replication, because it might hold a policy lock. A failed write stops nothing:
-//! the copy in memory applies, and the write is retried.
+//! If one of these files can't be read, uploads and replication stop, because the file might hold a policy lock. If a
+//! file can't be written, work continues with the copy in memory, and the write is retried.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

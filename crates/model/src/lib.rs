@@ -17,3 +17,5 @@ pub mod runs;
 pub mod agent_tasks;
 pub mod evidence;
 pub mod constants;
+#[doc(hidden)]
+pub mod profile_format;

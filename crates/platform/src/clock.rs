@@ -1,12 +1,13 @@
-//! The wall clock and the monotonic clock of a machine.
+//! The wall clock and the monotonic clock of a machine. Only this module reads the operating system's clocks.
 //!
-//! Only this module reads the operating system's clocks. The wall clock gives the time of day: it may be wrong, and may
-//! jump in either direction. The monotonic clock gives the time since boot: it never goes back, and keeps counting
-//! during suspend. They have different types so that they can't be confused. Neither clock gives the corrected time
-//! that is recorded in snapshots.
+//! The readings of the two clocks have different types, so that they can't be confused:
 //!
-//! No safety property may depend on [`WallTime`]. A [`MonotonicTime`] that is kept across a reboot is meaningless
-//! without the id of the boot in which it was read.
+//! - [`WallTime`] is the time of day. It may be wrong, and may jump in either direction, so no safety property may
+//!   depend on it.
+//! - [`MonotonicTime`] is the time since boot. It never goes back, and keeps counting during suspend. A reading that is
+//!   kept across a reboot is meaningless without the id of the boot in which it was taken.
+//!
+//! Snapshots record corrected time, which neither clock gives.
 
 mod sim;
 mod system;

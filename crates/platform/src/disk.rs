@@ -1,30 +1,34 @@
-//! The file system interface.
+//! The file system interface, through which depots, spools, caches and coordinators do all their file access.
 //!
-//! A [`Disk`] is one volume under one root directory. All file access by a depot, a spool, a cache or a coordinator
-//! goes through it, and it does not interpret file contents. Most files are written once, sequentially, under a new
-//! name, and are afterwards only read, renamed or removed. Two kinds are updated in place, through [`DiskUpdate`]: the
-//! coordinator's Raft log and its state store. The formats of both are designed for that.
+//! A [`Disk`] gives access to one *volume*: the files under one root directory. It does not interpret their contents.
+//! Most files are written once, sequentially, under a new name, and are afterwards only read, renamed or removed. The
+//! coordinator's Raft log and state store are the two exceptions. They are updated in place through [`DiskUpdate`], and
+//! their formats are designed for that.
 //!
-//! **Paths** are relative to the root: names joined by `/`, none of them empty, `.` or `..`. The empty path is the root
-//! itself. Anything else is rejected with [`DiskError::InvalidPath`], so that no untrusted id or name can escape the
-//! root. New files (0600) and directories (0700) are accessible only to their owner.
+//! **Paths** are relative to the root, and consist of names joined by `/`. No name may be empty, `.` or `..`. The empty
+//! path is the root itself. Any other path is rejected with [`DiskError::InvalidPath`], so that no untrusted id or name
+//! can escape the root. New files (0600) and directories (0700) are accessible only to their owner.
 //!
-//! **Durability.** A file's bytes survive a crash if the file was synced, its directory was synced after the file got
-//! its name, and the same holds for every parent directory. Anything else may be present, missing or incomplete after a
-//! crash. [`durable`] implements the required sequence of steps.
+//! **Durability.** After a crash, a file may be present, missing or incomplete, unless all of these hold:
+//!
+//! - The file was synced.
+//! - The file's directory was synced after the file got its name.
+//! - Likewise, for each directory on the file's path, its parent was synced after the directory got its name.
+//!
+//! [`durable`] implements the required sequence of calls, shown here with the effects of a failure:
 //!
 //! ```text
-//!   create_new ──► write_all … ──► sync ──► rename_no_replace ──► sync_dir      durable
+//!   create_new ──► write_all … ──► sync ──► rename_no_replace ──► sync_dir ──► the file is durable
 //!                      │             │                               │
-//!                      ▼             └───────────────┬───────────────┘
-//!                  the file is                       ▼ a sync fails
-//!                  unfinished            the volume is poisoned: each later
-//!                                        change returns `Poisoned`; reads still work
+//!                      │             └───────────────┬───────────────┘
+//!                      ▼ a write fails               ▼ a sync fails
+//!            the file is unfinished       the volume becomes read-only
 //! ```
 //!
-//! **A failed sync poisons the volume.** The kernel may have dropped the pages that it could not write, and reports
-//! that only once, so a second sync that succeeds proves nothing. A sync is therefore never retried. A restarted
-//! process may read data that never reached the disk, so it rewrites whatever it needs to rely on.
+//! **A failed sync poisons the volume:** every later change returns `Poisoned`, but reads still work. The reason is
+//! that the kernel may have dropped the pages that it could not write, and reports that only once. A second sync could
+//! succeed although the data is lost, so a sync is never retried. Even a restarted process may read cached data that
+//! never reached the disk. It therefore rewrites any data whose durability it relies on.
 
 pub mod durable;
 mod error;
@@ -142,8 +146,8 @@ pub trait DiskFile: Send {
 
 /// A file that is updated in place, at any offset and from any thread.
 ///
-/// Writes since the last sync survive a crash sector by sector: each 512-byte sector has either its old or its new
-/// content. Bytes beyond the last synced length are undefined.
+/// After a crash, each 512-byte sector that was written since the last sync has either its old or its new content. If
+/// the file has grown since the last sync, the added bytes are undefined after a crash.
 pub trait DiskUpdate: DiskRead {
     /// Writes all of `bytes` at `offset`. Writing past the end of the file fills the gap with zeros.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError>;

@@ -1,8 +1,8 @@
-//! Key services. Each holds a recovery key, which wraps a home domain's private keys.
+//! Key services. A key service holds a recovery key, and uses it to wrap (encrypt) a home domain's private keys.
 //!
-//! Each implements the core's [`KeyService`], which wraps and unwraps a short secret. This module provides the key
-//! file. A hardware token or a cloud KMS has the same interface, and differs only in where the key is stored and how it
-//! can fail.
+//! Every key service implements the core crate's [`KeyService`] trait, which wraps and unwraps a short secret. This
+//! module provides the implementation that keeps the recovery key in a file. A hardware token or a cloud KMS has the
+//! same interface, and differs only in where the key is stored and how the service can fail.
 
 mod file;
 

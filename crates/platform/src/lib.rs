@@ -1,25 +1,26 @@
 //! Strongroom's interfaces to its environment: time, randomness, the disk, key services, identity and transport.
 //!
-//! Everything that could differ between two runs enters through a trait of this crate, and each trait has a simulated
-//! implementation that is determined by its seed. Higher layers never call the operating system directly (`clippy.toml`
-//! bans the calls), so a failing case can be replayed from its seed.
+//! This crate makes it possible to replay a failing simulation from its seed. Every input that could differ between two
+//! executions comes through one of the crate's traits. Each trait has a simulated implementation, whose behaviour is
+//! determined by the seed. Higher layers never call the operating system directly: `clippy.toml` bans the calls.
+//!
+//! The main traits that the depot, agent, coordinator and CLI use, and the modules that implement them:
 //!
 //! ```text
-//!        depot, agent, coordinator, cli
-//!      ┌───────────┬──────────────┬─────────────────────────┐
-//!      │   Clock   │   Entropy    │          Disk           │   traits
-//!      ├───────────┼──────────────┼─────────────────────────┤
-//!      │  system   │   system     │  real      (directory)  │   production
-//!      │  sim      │   sim(seed)  │  sim(seed) (in memory)  │   simulation
-//!      │           │              │  failpoint (over both)  │   fault at the N-th operation
-//!      └───────────┴──────────────┴─────────────────────────┘
+//!   trait     in production        in a simulation           for fault injection
+//!   Clock     system               sim
+//!   Entropy   system               sim (seeded)
+//!   Disk      real (a directory)   sim (seeded, in memory)   failpoint (wraps either disk; fails the N-th operation)
 //! ```
 //!
-//! Peers are authenticated by certificates ([`tls`]). The certificates' keys come from the cryptographic library's own
-//! unseeded generator, but no decision depends on a key's bytes. [`transport`] carries bulk data between hosts, and is
-//! simulated by an in-memory pipe. Blocking work goes through [`threads`].
+//! Other modules:
 //!
-//! This crate holds no policy: it does not know what a pack, a snapshot or a depot is.
+//! - [`tls`] authenticates peers by certificates. The certificates' keys come from the cryptographic library's own
+//!   random generator, which ignores the seed. Replay still works, because no decision depends on a key's bytes.
+//! - [`transport`] carries bulk data between hosts. A simulation replaces it with an in-memory pipe.
+//! - [`threads`] runs blocking work.
+//!
+//! This crate holds no backup logic: it does not know what a pack, a snapshot or a depot is.
 
 pub mod clock;
 pub mod disk;

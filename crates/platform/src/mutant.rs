@@ -1,9 +1,11 @@
-//! Mutants: deliberate defects that the simulation must detect.
+//! Mutants: deliberate defects that test whether the simulation can detect bugs.
 //!
-//! This module lists the mutants and lets a test activate them. Each mutant breaks one rule of the product, at the
-//! place that enforces the rule. The simulation runs each mutant until an invariant is violated; a mutant that survives
-//! shows that the simulation is too weak. Without the feature `mutants`, [`is_active`] is a constant and the compiler
-//! removes all mutant code. With the feature, a mutant is active on one thread while its [`Guard`] lives.
+//! This module lists the mutants and lets a test activate them. Each mutant breaks one rule of the product, in the code
+//! that normally enforces the rule. The simulation runs with the mutant active until an invariant is violated. If no
+//! violation is found, the simulation is too weak.
+//!
+//! With the Cargo feature `mutants`, a mutant is active on one thread while its [`Guard`] lives. Without the feature,
+//! [`is_active`] is always `false`, and the compiler removes all mutant code.
 
 /// A deliberate defect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,8 +1,10 @@
 //! Runs blocking work outside the async runtime's worker threads.
 //!
-//! A real process uses separate threads for disk I/O and for long-running work such as uploads. A simulation uses one
-//! thread for everything, so that a seed always gives the same run: while its `OneThread` guard lives, such work runs
-//! inline or as an ordinary task. This single-threaded mode exists only with the feature `mutants`.
+//! A real process uses separate threads for disk I/O and for long-running work such as uploads.
+//!
+//! A simulation must use one thread for everything, so that a seed always gives the same result. It selects this mode
+//! by holding a `OneThread` guard. While the guard lives, the work runs inline or as an ordinary async task. The
+//! single-threaded mode exists only with the Cargo feature `mutants`.
 
 use std::future::Future;
 use std::io;

@@ -1,26 +1,32 @@
-//! Identities, certificates and mutual TLS.
+//! Lets Strongroom's processes authenticate each other, with certificates and mutual TLS.
 //!
-//! Covers the names of subjects (SPIFFE ids), the certificate authorities that certify them, certificate requests and
-//! files, and the verification of both ends of a connection. It never decides who may join, who is denied or what a
-//! role may do: the coordinator decides that and supplies the lists. It opens no socket and reads no clock, and only
-//! produces rustls configurations, for both QUIC and TCP. Third-party servers are verified by separate rules
-//! ([`foreign`]).
+//! Each participant is named by a *SPIFFE id*, a URI in its certificate. An organisation's ids share a namespace, the
+//! *trust domain*. The trust domain's offline *root* certificate authority signs each member's issuer. An issuer signs
+//! the hosts' own certificates, called *leaf* certificates.
+//!
+//! The main submodules:
 //!
 //! ```text
-//!   root (offline) ──signs──► issuer (a member's) ──signs──► leaf (on the host)      authority · request
-//!                                                              │
-//!   join token ──pins──► root                                  ▼                     token · enrol
-//!                                        HotIdentity ── config ── PeerVerifier       identity · config · verify
-//!                                                                   │     │
-//!                                                     TrustBundles ─┘     └─ DenyWatch               denylist
+//!   submodule            purpose
+//!   authority, request   request and sign certificates
+//!   token, enrol         connect a new host, which has only a join token; the token identifies the root to trust
+//!   identity             holds this process's key and certificates (HotIdentity)
+//!   denylist             holds the list of revoked ("denied") peers (DenyWatch)
+//!   verify               checks a peer (PeerVerifier) against the trusted roots (TrustBundles) and the DenyWatch
+//!   config               combines a HotIdentity and a PeerVerifier into rustls configurations, for QUIC and TCP
 //! ```
+//!
+//! Third-party servers are verified by separate rules ([`foreign`]).
+//!
+//! This module opens no socket and reads no clock. Nor does it decide who may join, who is denied or what a role may
+//! do. The coordinator decides that, and supplies its decisions as lists.
 //!
 //! Invariants:
 //!
-//! - A private key never leaves the machine that generated it, unless its owner exports the file.
-//! - A certificate names one subject.
-//! - A peer is trusted only after its chain is verified against the roots of a trust domain chosen in advance.
-//! - Admission never depends on the clock alone: a denied peer stays denied whatever the time.
+//! - A private key never leaves the machine that generated it, unless its owner exports the key file.
+//! - A certificate names one participant.
+//! - A peer is trusted only after its certificates are verified against the roots of a trust domain chosen in advance.
+//! - Accepting a peer never depends on the clock alone: a denied peer stays denied whatever time the clock shows.
 //!
 //! Nothing here survives a restart, except what the caller writes to files.
 

@@ -1,22 +1,21 @@
 //! Connections for bulk data transfer between hosts.
 //!
-//! ```text
-//!   Dialer ──┬─ QUIC ─────────────────────────────────┬──► Listener
-//!            └─ TLS over TCP, where UDP is blocked ───┘
-//!                 either way a Connection: an ordered byte stream each way, between authenticated peers
-//! ```
+//! A `Dialer` connects to a `Listener` over QUIC, or with TLS over TCP where UDP is blocked. Either way, the result is
+//! a `Connection` between authenticated peers, with one ordered byte stream in each direction. For parallel streams,
+//! open several connections. Each has its own flow control and congestion control.
 //!
-//! This module manages sockets, flow-control windows, and the limits on unauthenticated peers. It does not interpret
-//! the data, and never closes a connection because of it. A connection carries one stream in each direction. For
-//! parallel streams, open several connections; each has its own window and congestion controller.
+//! This module manages sockets, flow control, and the limits on unauthenticated peers. It does not interpret the data,
+//! and never closes a connection because of what the data contains.
 //!
-//! **Windows.** The data that a peer may have in flight depends on its round-trip time: as much as 1 Gbit/s delivers in
-//! one round trip, within [`WINDOW_BYTES`]. More would only fill buffers, and a datagram that arrives at a full buffer
-//! is lost. All windows of a listener share the budget [`WINDOWS_BYTES`]. Early data (0-RTT) is never accepted, because
-//! it could be replayed.
+//! **Flow control.** A connection's *window* is the amount of data that the peer may have in flight. It is sized to
+//! what a 1 Gbit/s link delivers in one round trip to that peer, within the bounds of [`WINDOW_BYTES`]. A larger window
+//! would only fill buffers, and a datagram that arrives at a full buffer is lost. The windows of all connections to one
+//! listener total at most [`WINDOWS_BYTES`].
 //!
-//! **Migration.** An agent's connection may migrate to another address, because hosts are behind NATs whose mappings
-//! expire. Any other peer must reconnect and authenticate again.
+//! **Early data** (0-RTT) is never accepted, because an attacker could replay it.
+//!
+//! **Address changes.** An agent's connection may continue when the agent's address changes, because hosts are behind
+//! NATs whose mappings expire. Any other peer whose address changes must reconnect and authenticate again.
 
 mod dialer;
 mod handshakes;

@@ -1,8 +1,8 @@
-//! Measures uploads to a depot behind a lossy link, compared with one stream of the kernel's TCP.
+//! Measures uploads to a depot over a network link that loses packets, compared with one stream of the kernel's TCP.
 //!
-//! The caller provides the link and its addresses. CUBIC transfers are far from saturating it, so concurrent transfers
-//! are as fast as a single one. Random loss varies each rate by about a sixth, so many transfers run in parallel, each
-//! to its own depot.
+//! The caller provides the link and its addresses. Random loss makes a transfer's rate vary by about a sixth, so many
+//! samples are needed. The benchmark therefore runs many transfers in parallel, each to its own depot. They don't slow
+//! each other down, because with CUBIC congestion control they use only a small part of the link's capacity.
 
 use std::path::Path;
 use std::sync::Arc;

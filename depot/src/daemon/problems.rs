@@ -108,7 +108,7 @@ mod tests {
     fn counters(refusals: u64, silent: u64, kept: u64) -> ServerCounters {
         let challenges = [(ChallengeResult::Silent, silent), (ChallengeResult::Kept, kept)]
             .map(|(it, n)| ((DepotId([1; 16]), it), n));
-        ServerCounters { refusals: [(17, refusals)].into(), challenges: challenges.into(), ..Done::default() }
+        ServerCounters { refusals: [(17, refusals)].into(), challenges: challenges.into(), ..ServerCounters::default() }
     }
 
     #[test]

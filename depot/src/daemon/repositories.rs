@@ -1,9 +1,11 @@
 //! The repositories of a depot daemon, in a directory or an object store.
 //!
-//! Each source has its own repository under `<domain>/<source>/`, created by its first upload. Each repository has its
-//! own keyring, so a compromised agent cannot affect another source, and a restore needs only that one repository.
+//! Normally each source has its own repository under `<domain>/<source>/`, created by the source's first upload. Each
+//! repository has its own keyring. A compromised agent therefore cannot affect another source, and restoring a source
+//! needs only that source's repository.
 //!
-//! With [`Layout::Shared`], the sources of one domain instead use the top-level repository, which a room has written.
+//! [`Layout::Shared`] is for storage in which a room has already created a repository at the top level. The sources of
+//! one home domain then share that repository.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,13 +1,16 @@
-//! Reads every stored byte within thirty days, or immediately on request, and repairs corrupt files.
+//! The scrub: reads every stored byte within thirty days to find corruption, and repairs the corrupt files.
 //!
-//! ```text
-//!   scrub-request ─► round: which slice is due? ─► read that slice of all sources ─► damaged? ─► copy from a peer
-//!                      └─► scrub.json, metrics
-//! ```
+//! To spread out the work, the stored files are divided into 256 groups, called *slices*. A *round* reads every slice
+//! once. Whenever a slice is due, the depot:
 //!
-//! A *slice* is one of the 256 groups into which the stored files are divided, and a *round* reads every slice once.
-//! `scrub-request` and `scrub.json` each have one writer: operators write the request, and the depot writes its
-//! progress. If no peer has a copy, a damaged file is counted and left in place, because most of it can still be read.
+//! 1. reads that slice's files, for all sources;
+//! 2. replaces each damaged file with a copy from a peer depot;
+//! 3. publishes its progress in the file `scrub.json` and in metrics.
+//!
+//! If no peer has a copy, the file is counted as damaged but left in place, because most of it can still be read.
+//!
+//! An operator requests an immediate round through a separate file, `scrub-request`. Each file thus has one writer:
+//! only operators write `scrub-request`, and only the depot writes `scrub.json`.
 
 mod journal;
 mod round;

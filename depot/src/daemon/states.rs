@@ -1,11 +1,15 @@
 //! Stores backups of the cluster state, for recovery after the loss of all coordinators.
 //!
-//! ```text
-//!   DIR/group/states/<cluster id>/<epoch>-<entry>.state      `coordinator recover --depot DIR` finds the newest
-//! ```
+//! The coordinator chooses which depots keep such backups. This module decides when a backup is taken and how many are
+//! kept. Before a received backup gets its final name, the depot reads it to check that it is complete. Only a
+//! coordinator can validate the state that it contains.
 //!
-//! This module decides when a backup is taken and how many are kept. The coordinator chooses the depots that keep them.
-//! A backup is read in full before it gets its final name, but only a coordinator can validate the state rows in it.
+//! A backup is stored in the depot's directory as `DIR/group/states/<cluster id>/<epoch>-<entry>.state`:
+//!
+//! - `<epoch>` is the cluster epoch (not a key epoch), which increases each time a new cluster is forced.
+//! - `<entry>` is the index of the Raft log entry at which the backup was taken.
+//!
+//! `coordinator recover --depot DIR` finds the newest backup.
 
 use std::io;
 use std::path::Path;

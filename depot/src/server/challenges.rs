@@ -1,14 +1,16 @@
 //! Challenges peer depots to prove that they still have the packs for which they signed receipts.
 //!
-//! ```text
-//!   the newest snapshot and a random one ─► one pack of each ─► ask the coordinator which depots have a receipt
-//!                                             ─► compare each depot's manifest, and its bytes at a random offset
-//! ```
+//! This depot picks one pack from a source's newest snapshot, and one from a random snapshot. For each pack, it:
 //!
-//! A challenge detects a depot that signed without storing, was rolled back, or serves a different history. It does not
-//! detect a depot that fetches the bytes from elsewhere in time. If the bytes differ, this depot verifies its own copy
-//! in full before it blames the peer. A challenge changes no data: findings go to the audit log for operators to act
-//! on.
+//! 1. asks the coordinator which depots have signed a receipt for the pack;
+//! 2. requests from each of those depots the snapshot's manifest, and the pack's bytes at a random offset;
+//! 3. compares the replies with its own copy. If the bytes differ, it verifies its own pack in full before it blames
+//!    the peer.
+//!
+//! A challenge detects a peer that signed without storing the pack, had its storage rolled back, or serves a different
+//! snapshot history. It does not detect a peer that lacks the pack but fetches the bytes from elsewhere fast enough.
+//!
+//! A challenge changes no data. Its findings go to the audit log for operators to act on.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

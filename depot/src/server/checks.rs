@@ -1,13 +1,16 @@
-//! Checks this depot's copies, reports their damage to the coordinator, and repairs it from other depots.
+//! Checks this depot's copies of snapshots for missing or corrupt files. Reports any damage to the coordinator, and
+//! repairs it from other depots.
 //!
-//! | occasion | what is checked |
-//! |---|---|
-//! | before an increment is confirmed | the names and sizes of its chain's files, and the manifests that it is based on |
-//! | for each source in turn | the names and sizes of all files |
-//! | while damage is recorded, or when the scrub finds some | the same, and every byte of the damaged snapshots |
-//! | on the coordinator's request | every byte |
+//! How much is checked depends on the occasion:
 //!
-//! The coordinator stores the result, so nothing here has to survive a restart.
+//! - Before the depot confirms to the coordinator that it stores an incremental snapshot, it checks the names and sizes
+//!   of the files in that snapshot's chain. It also checks the manifests on which the snapshot is based.
+//! - Periodically, for one source after another, the depot checks the names and sizes of all files.
+//! - When the scrub finds damage, or while the coordinator has damage on record, the depot checks all names and sizes.
+//!   It also reads every byte of the damaged snapshots.
+//! - On the coordinator's request, the depot reads every byte.
+//!
+//! The coordinator stores the results, so nothing here has to survive a restart.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -227,7 +230,8 @@ impl Maintenance {
         if assignments.is_none() {
             *assignments = Some(self.group.charges().await?);
         }
-        let Some(assignment) = assignments.iter().flatten().find(|it| it.source == source && !it.holders.is_empty()) else {
+        let Some(assignment) = assignments.iter().flatten().find(|it| it.source == source && !it.holders.is_empty())
+        else {
             return Ok(true);
         };
         match server.mend(assignment.clone(), self.neighbours.holders(assignment), files.clone()).await {

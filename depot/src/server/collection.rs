@@ -1,12 +1,15 @@
-//! Executes the coordinator's deletion orders, with safeguards for concurrent reads and uploads.
+//! Executes the coordinator's deletion orders, without deleting files that a read or an upload still needs.
 //!
 //! - **Reads.** No file of a source is deleted while an operator reads that source from this depot.
-//! - **Uploads.** A pack that no manifest lists may belong to an upload in progress. It counts as an orphan only when
-//!   the trash period has passed, and a backup has both started and committed since the pack was first seen. The
-//!   removal of a whole copy runs as the source's only writer, and an agent's upload preempts it. A surplus copy may
-//!   contain packs with a receipt but no manifest, and is kept until those packs are orphans too. The reason is that
-//!   the coordinator releases only the receipts of committed snapshots, and a later commit would count the remaining
-//!   receipts.
+//! - **Unlisted packs.** A pack that no manifest lists may belong to an upload in progress. It becomes an *orphan*,
+//!   which may be deleted, only when both of these have happened since the depot first saw it:
+//!   - The trash period (the time for which forgotten snapshots are kept) has passed.
+//!   - A new backup has started and committed.
+//! - **Removing the whole copy of a source.** Nothing else writes to the source during the removal. If an agent starts
+//!   an upload, the removal stops.
+//! - **Surplus copies.** A copy that the cluster no longer needs may contain unlisted packs that have receipts. It is
+//!   kept until those packs are orphans, because the coordinator cancels only the receipts of committed snapshots. If
+//!   the packs were deleted sooner, a later commit could rely on their receipts although the packs are gone.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,7 +1,7 @@
-//! Confirms stored manifests to the coordinator, which counts a depot's copy of a snapshot only once the manifest is
-//! confirmed.
+//! *Confirms* manifests: tells the coordinator that this depot has stored them. The coordinator counts a depot as
+//! holding a copy of a snapshot only once the depot has confirmed the snapshot's manifest.
 //!
-//! A manifest is confirmed as soon as it is stored. A confirmation that gets lost is requested again by the coordinator.
+//! A manifest is confirmed as soon as it is stored. If the confirmation gets lost, the coordinator requests it again.
 
 use strongroom_core::id::SourceId;
 use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
@@ -42,11 +42,12 @@ impl ServerContext {
     }
 }
 
-/// Returns the sequence numbers in `stored` to confirm, given those that the coordinator lists as `unconfirmed`.
+/// Returns the sequence numbers of the `stored` manifests that this depot should confirm. `unconfirmed` lists the
+/// numbers for which the coordinator requests a confirmation.
 ///
-/// The special number `CONFIRMS_MANIFESTS` tells the coordinator to count this depot's copy of a snapshot only if its
-/// manifest is confirmed. That number comes last, so that the copies of older snapshots are confirmed first and never
-/// stop counting.
+/// `unconfirmed` may contain the marker `CONFIRMS_MANIFESTS`. Once this depot confirms the marker, the coordinator
+/// counts its copy of a snapshot only if the manifest is confirmed. In that case the result is all of `stored`, and
+/// then the marker. If the marker came first, the existing copies would go uncounted until they were confirmed.
 pub(super) fn requested(stored: &[u64], unconfirmed: &[u64]) -> Vec<u64> {
     if unconfirmed.contains(&CONFIRMS_MANIFESTS) {
         return stored.iter().copied().chain([CONFIRMS_MANIFESTS]).collect();

@@ -1,7 +1,8 @@
-//! Applies the signed keyring of a key domain to the keyrings that a depot stores. No pack is modified.
+//! Updates the keyrings that a depot stores when a key domain publishes a new signed keyring. No pack is modified.
 //!
-//! The first signed keyring is trusted because it comes from the coordinator, which accepts a keyring only from a
-//! client that proves possession of a key. Every later keyring must have the same authority.
+//! The depot trusts a domain's first signed keyring because it comes from the coordinator. The coordinator accepts a
+//! keyring only from a client that proves possession of a key. Every later keyring must be signed by the same authority
+//! as the first.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

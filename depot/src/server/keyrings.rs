@@ -1,12 +1,15 @@
-//! Stores a source's keyring and its spare copy, and decides which of the two is valid.
+//! Protects a source's keyring against corruption, by storing it twice and deciding which copy is valid.
 //!
-//! One wrong digit in a keyring makes all of the source's packs unreadable, and that can't be detected without a key.
-//! Each keyring is therefore stored twice: in the format that readers expect, and as a spare that is prefixed with its
-//! digest and written first. The spare repairs the keyring. A keyring gets a new spare only when an agent or peer
-//! supplies an identical keyring. A received keyring never removes a stored key, unless it is a later signed revision.
+//! One wrong digit in a keyring makes all of the source's packs unreadable, and a depot has no key with which to detect
+//! that. So besides the keyring file that readers use, the depot stores a *spare*: a copy prefixed with its own digest.
 //!
-//! In a shared repository the two files hold all sources: an uploaded keyring is merged in, and a reader gets one
-//! source's part.
+//! - The spare is written first, and is used to repair a corrupt keyring file.
+//! - A missing or corrupt spare is not rebuilt from the keyring file alone, which may be corrupt too. An agent or a
+//!   peer depot must first supply an identical keyring.
+//! - A keyring received from an agent or a peer can remove a stored key only if it is a later, signed revision.
+//!
+//! If several sources share a repository, they also share the keyring file and its spare. An uploaded keyring is then
+//! merged into both files, and a reader gets only the part for the source that it reads.
 
 use std::sync::Mutex;
 

@@ -1,8 +1,11 @@
-//! The depot's background maintenance: collects garbage, replicates missing data of assigned sources, re-registers data
-//! that the cluster has lost, and challenges peers to prove that they hold their packs.
+//! Schedules the depot's background maintenance tasks, which the server implements:
 //!
-//! This module schedules those tasks: at startup, when an upload finds a gap, and periodically. The server implements
-//! them.
+//! - collecting garbage;
+//! - replicating missing data of the sources that are assigned to this depot;
+//! - re-registering stored snapshots of which the coordinator has lost its record;
+//! - challenging peer depots to prove that they hold their packs.
+//!
+//! Maintenance runs at startup, periodically, and when an upload finds that this depot lacks earlier snapshots.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -108,7 +111,8 @@ impl Maintenance {
         if bases.is_empty() || assignment.holders.is_empty() {
             return BTreeSet::new();
         }
-        let copied = self.server.replicate_segments(assignment, self.neighbours.holders(assignment), bases, BTreeSet::new());
+        let copied =
+            self.server.replicate_segments(assignment, self.neighbours.holders(assignment), bases, BTreeSet::new());
         copied.await.unwrap_or_else(|refusal| {
             tracing::warn!(source = %assignment.source, %refusal, "replication is postponed: journal segments can't be stored");
             assignment.holders.iter().map(|it| it.depot).collect()
@@ -156,7 +160,8 @@ impl Maintenance {
             assignment.holders.retain(|it| !unread.contains(&it.depot));
             let others = self.neighbours.holders(&assignment);
             if challenged_source == Some(source)
-                && let Err(refusal) = self.server.challenge(&assignment, others.clone(), Arc::clone(&self.entropy)).await
+                && let Err(refusal) =
+                    self.server.challenge(&assignment, others.clone(), Arc::clone(&self.entropy)).await
             {
                 tracing::info!(%source, %refusal, "failed to query peer depots");
             }

@@ -1,7 +1,8 @@
-//! Looks up which packs of a source are stored in this depot.
+//! Looks up which packs of a source are stored in this depot, so that an agent need not send them again.
 //!
-//! An agent may delete a pack that is reported as present, so presence is always confirmed from the pack's own file.
-//! Absence may be reported from memory: at worst the pack is sent again.
+//! An agent may delete its own copy of a pack that is reported as present. The depot therefore always checks the pack's
+//! file before it reports the pack as present. It may report a pack as absent from in-memory state alone, because a
+//! mistake then only makes the agent send the pack again.
 
 use std::thread;
 

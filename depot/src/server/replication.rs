@@ -1,13 +1,17 @@
 //! Replicates missing snapshots from peer depots, and repairs damaged files.
 //!
-//! ```text
-//!   assignment: the committed chain ─► missing manifests, oldest first, each checked against the committed head
-//!     for each manifest: copy its packs and check their roots ─► sign a receipt ─► store the manifest
-//! ```
+//! The coordinator tells this depot which sources to store, and which of their snapshots are committed. For each
+//! committed snapshot that it lacks, oldest first, the depot:
 //!
-//! Replication needs no agent. Peers are not trusted: a manifest is verified before it is used, and a pack before it is
-//! stored or replaces a damaged one. A peer that returns wrong data is skipped and reported. An agent's upload preempts
-//! replication.
+//! 1. fetches the manifest from a peer, and checks it against the manifest head that the coordinator committed;
+//! 2. copies the snapshot's packs, and checks each pack's root hash against the manifest;
+//! 3. signs a receipt for the packs;
+//! 4. stores the manifest.
+//!
+//! Peers are not trusted. A manifest is verified before it is used, and a pack is verified before it is stored or
+//! replaces a damaged one. A peer that returns wrong data is skipped and reported.
+//!
+//! Replication needs no agent. If an agent starts an upload of the same source, replication stops to let it proceed.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
@@ -340,7 +344,8 @@ impl Replicator {
         let mut known: Option<Keyring> = None;
         for (id, other) in &self.others {
             let Ok(Some(json)) = other.backend().read_keyring(depot.domain()) else { continue };
-            let Ok(keyring) = read_keyring(depot, &self.assignment.welcome.signers(), self.assignment.source, &json) else {
+            let Ok(keyring) = read_keyring(depot, &self.assignment.welcome.signers(), self.assignment.source, &json)
+            else {
                 self.report(*id);
                 continue;
             };

@@ -1,14 +1,15 @@
-//! Re-registers snapshots that this depot holds and the cluster has lost.
+//! Re-registers snapshots that this depot holds, but of which the coordinator has lost its record.
 //!
-//! ```text
-//!   cluster   1 ── 2                   recovered from an older copy of its state, or new
-//!   here      1 ── 2 ── 3 ── 4         3 and 4 had been committed, or they would not be here
-//!                       └────┴──► in the order of an upload: receipt, head, confirmation
-//! ```
+//! This is needed when a cluster is recovered from an older backup of its state, or replaced by a new cluster. For
+//! example, the coordinator may know snapshots 1 and 2, while this depot holds 1 to 4. Snapshots 3 and 4 must once have
+//! been committed, or the depot would not have stored them.
 //!
-//! Nothing changes in the depot. The cluster can refuse a snapshot, because the source's agent has continued the chain
-//! meanwhile. A receipt that the cluster requests is signed at most once an hour, because the requests never stop if
-//! this depot has lost some of the packs.
+//! For such snapshots, the depot sends the coordinator the same things as an upload does, in the same order: a receipt
+//! for the packs, the manifest's head, and a confirmation that the manifest is stored. The depot's files don't change.
+//! The coordinator can refuse a snapshot if the source's agent has meanwhile continued the chain without it.
+//!
+//! The coordinator also requests missing receipts for snapshots that it knows. If this depot has lost some of a
+//! snapshot's packs, those requests never stop. The depot therefore answers them at most once an hour per snapshot.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

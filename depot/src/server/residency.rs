@@ -1,8 +1,10 @@
-//! The depot's own check of residency, its inventories, and the removal of copies that a policy forbids.
+//! Enforces residency policies on a depot: checks them locally, takes inventories, and removes forbidden copies.
 //!
-//! Inventories and removals run as the source's only writer, so no upload runs meanwhile. A forbidden copy is deleted
-//! only after the cluster has committed the decision to stop counting it. That decision requires complete compliant
-//! copies of every snapshot.
+//! An inventory or a removal has exclusive write access to the source, so no upload runs meanwhile.
+//!
+//! A copy that the policy forbids is deleted only after the coordinator has committed the decision to stop counting it
+//! as one of the source's copies. The coordinator decides that only when every snapshot has complete copies on depots
+//! that the policy allows.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

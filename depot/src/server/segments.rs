@@ -1,8 +1,8 @@
 //! Receives journal segments from a source's agent.
 //!
-//! The coordinator authorises each connection as it does an upload of packs, but checks only that the source is
-//! assigned to the agent. A new snapshot upload therefore does not cut off the journal's connection, whereas a move or
-//! failover of the source does. Nothing is written to the Raft log.
+//! The coordinator must authorise each connection that carries segments. Unlike for an upload of packs, it checks only
+//! that the source is assigned to the agent, and writes nothing to the Raft log. The connection therefore stays open
+//! when a new snapshot upload starts. It is cut off when the source moves or fails over to another agent.
 
 pub(super) mod handover;
 mod replication;

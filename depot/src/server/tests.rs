@@ -16,7 +16,9 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use strongroom_core::digest::{CipherSuite, IdKey};
+use strongroom_core::id::HeadHash;
 use strongroom_core::id::UploadId;
 use strongroom_core::incident::Suspect;
 use strongroom_core::manifest::{PackRef, SealedManifest, SignedHead};

@@ -1,14 +1,14 @@
-//! Runs one upload on its own thread.
+//! Runs the depot's side of one upload, on a thread of its own.
 //!
-//! ```text
-//!   connections ─frames─► Receiver ─effects─► this thread: write, look up, sign
-//!                            ▲                └─► background: sync, give the final name
-//!                            └──── events ─────────────┘
-//! ```
+//! The upload protocol is implemented by [`Receiver`], a state machine. This module does the I/O for it, in a loop:
 //!
-//! This module executes the effects that the [`Receiver`] requests. Each step blocks on the disk, except that the next
-//! pack is received while the previous one is made durable. A thread that falls behind accepts no frames, which applies
-//! backpressure to the connections and bounds memory.
+//! 1. Pass the receiver an *event*, such as a frame (a protocol message) from one of the agent's connections.
+//! 2. Execute the *effects* that the receiver requests, such as writing data, looking up packs or signing a receipt.
+//! 3. Pass the results back to the receiver as further events.
+//!
+//! The thread blocks on disk I/O, with one exception: a complete pack is synced and given its final name in the
+//! background, while the next pack is received. If the thread falls behind, it accepts no more frames. That applies
+//! backpressure to the connections, and bounds memory use.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::slice::from_ref;

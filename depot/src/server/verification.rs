@@ -1,7 +1,8 @@
-//! Checks that a depot still has the data that it confirmed, after downtime.
+//! Checks, after a depot has been down, that it still has the snapshots that it reported to the coordinator as stored.
 //!
-//! Every manifest's signature is verified, and every pack's length and root. Reading all bytes is left to the scrub,
-//! because this check must be quick: the coordinator does not count the depot's copies until it has finished.
+//! The check must be quick, because the coordinator does not count the depot's copies until the check has finished. It
+//! therefore verifies only each manifest's signature, and each pack's length and root hash. Reading all bytes is left
+//! to the scrub.
 
 use std::sync::Arc;
 

@@ -1,9 +1,7 @@
 //! The functions of earlier releases. The product does not use them.
 
-use std::net::ToSocketAddrs as _;
-use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_platform::disk::Disk as _;
 
 use crate::join::daemon_token::TokenContext;
 use crate::join::{JoinDocument, JoinRequest, join_with};

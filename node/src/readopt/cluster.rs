@@ -13,7 +13,6 @@ use strongroom_operations::installation::coordinator::Coordinator;
 use strongroom_operations::installation::coordinator::rows::no_snapshots;
 use strongroom_operations::read::list;
 use strongroom_operations::read::reader::SnapshotReader;
-use strongroom_operations::sources::registration;
 
 use super::{Approve, Job, ReadoptReport};
 

@@ -28,8 +28,8 @@ pub(super) struct Signals {
     pub is_capturing: bool,
     /// The number of backups that have ended, with or without a snapshot.
     pub captures: u64,
-    /// The sequence number of the newest sync request, which asks the follower to save everything that the source has
-    /// committed so far.
+    /// The sequence number of the newest sync request, which asks the reader of the transaction log to save
+    /// everything that the source has committed so far.
     pub sync: u64,
 }
 

@@ -1,8 +1,10 @@
-//! Splits the journal entries since the last snapshot into *parts*, each of which becomes one segment.
+//! Splits the journal entries since the last snapshot into batches called *parts*. Each part becomes one segment.
 //!
-//! The serialised fields describe only finished parts and idle marks (`Mark` entries with no change since the previous
-//! mark). After a crash, reading resumes after the last commit that those fields cover. If a transaction was only
-//! partly saved, the next `Begin` entry discards it.
+//! Entries are buffered in memory until their part is finished, and a crash loses that buffer. The saved `Interval`
+//! describes only finished parts and *idle marks*: `Mark` entries with no change since the previous mark.
+//!
+//! After a crash, the transaction log is read again, starting after the last commit that the saved `Interval` covers.
+//! The saved parts may end in the middle of a transaction. The next `Begin` entry discards that incomplete transaction.
 
 use std::mem::take;
 

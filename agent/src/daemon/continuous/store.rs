@@ -1,13 +1,16 @@
-//! The files of a transaction log follower, all encrypted under the host key.
+//! Stores the local files of a *follower*, which copies a source's transaction log into its journal.
 //!
-//! ```text
-//!   cache/<source>/journal/state           the state, and the newest segment until the spool has it
-//!   cache/<source>/journal/<base>-offer    what is needed to follow the log from that snapshot
-//!   cache/<source>/journal/<base>-<n>      a part of the open interval; valid once `state` refers to it
-//!   cache/<source>/journal/recovery        the newest recovery point, and the breaches of the RPO
-//! ```
+//! The files are in `cache/<source>/journal/`, all encrypted under the host key. `<base>` identifies the snapshot from
+//! which the journal continues.
 //!
-//! Losing these files causes a gap and a new snapshot.
+//! | file | contents |
+//! |---|---|
+//! | `state` | the follower's state, and the newest segment until the spool has it |
+//! | `<base>-offer` | what the follower needs to read the log from that snapshot onwards |
+//! | `<base>-<n>` | a *part* (batch of entries) of the journal since that snapshot; valid once `state` refers to it |
+//! | `recovery` | the newest recovery point, and the breaches of the RPO |
+//!
+//! If these files are lost, the journal has a gap and a new snapshot is taken.
 
 use std::collections::BTreeMap;
 

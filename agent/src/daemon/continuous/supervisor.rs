@@ -151,7 +151,10 @@ impl Supervised {
         self.control.lock().has_undropped_slot &= has_slot;
         let now = agent.machine().clock.monotonic();
         if has_slot
-            && self.maintenance.as_ref().is_none_or(|(at, thread)| thread.is_finished() && now.since(*at) >= MAINTENANCE_INTERVAL)
+            && self
+                .maintenance
+                .as_ref()
+                .is_none_or(|(at, thread)| thread.is_finished() && now.since(*at) >= MAINTENANCE_INTERVAL)
         {
             let (agent, control) = (Arc::clone(agent), Arc::clone(&self.control));
             self.maintenance =

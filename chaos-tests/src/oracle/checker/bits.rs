@@ -1,8 +1,8 @@
-//! A bit set of operations, with a compact key for memoisation.
+//! A bit set of the operations that the linearizability search has already put in order.
 //!
-//! The search linearizes operations almost in invocation order, so the set has a prefix of full words and a suffix of
-//! empty words. A [`BitsKey`] stores only the words in between, so a memo entry costs no more for a long history than
-//! for a short one.
+//! The search memoises these sets, so it needs a compact form of them. It takes operations almost in invocation order,
+//! so a set starts with words of all ones and ends with words of all zeros. A [`BitsKey`] stores only the words in
+//! between. A memoised set thus costs no more for a long history of operations than for a short one.
 
 const WORD_BITS: usize = 64;
 

@@ -1,7 +1,7 @@
-//! The search's view of an operation.
+//! A recorded client operation, as the linearizability search sees it.
 //!
-//! It borrows the operation and may omit the response. This allows a history to be truncated: an operation that
-//! completed after the truncation point counts as still in flight.
+//! A `Call` borrows the operation and may hide its response. This lets the checker examine a history only up to a
+//! chosen point: an operation that completed after that point counts as still in flight.
 
 use crate::oracle::history::{Operation, Outcome};
 

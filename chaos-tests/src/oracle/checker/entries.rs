@@ -1,8 +1,10 @@
-//! The ordered list of calls and responses that the search has not yet linearized.
+//! Tracks the completed operations that the linearizability search has not yet put in order.
 //!
-//! This is a doubly linked list over the events of the completed operations. Linearizing an operation unlinks its call
-//! and its response; backtracking relinks them in LIFO order, at the cost of four pointer updates (Lowe 2017). The
-//! candidates for the next operation are the calls before the first response.
+//! Each operation has two events: its call and its response. A doubly linked list holds the events in recorded order.
+//! An operation may be ordered next if its call comes before the first response in that list.
+//!
+//! When the search takes an operation, it unlinks both events. Backtracking relinks them in LIFO order, at the cost of
+//! four pointer updates (Lowe 2017).
 
 /// The index of an event in the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,13 @@
-//! Memoises the nodes that a search has visited.
+//! Remembers the nodes that the linearizability search has visited, so that it does not repeat work.
 //!
-//! A node consists of the completed operations linearized so far, the resulting state, and the linearized *lost*
-//! operations (those without a response). Node A subsumes node B if they differ only in that A has linearized a subset
-//! of B's lost operations, because every continuation from B is then also possible from A. The table grows by at most
-//! one entry per step, so the step budget bounds its memory.
+//! The search puts operations in order one at a time. A *node* describes its progress, and consists of:
+//!
+//! - the completed operations ordered so far;
+//! - the *lost* operations (those without a response) ordered so far;
+//! - the resulting state of the object under test.
+//!
+//! Node A *subsumes* node B if they differ only in that A's lost operations are a subset of B's. Every continuation
+//! from B is then also possible from A. Each search step stores at most one node, so the step limit also bounds memory.
 
 use std::collections::HashMap;
 use std::collections::hash_map::DefaultHasher;

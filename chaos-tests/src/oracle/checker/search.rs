@@ -1,16 +1,19 @@
-//! The backtracking search for a linearization of one key's operations.
+//! Searches for a *linearization*: a sequential order of one object's operations that explains their responses.
 //!
-//! The search tries completed operations first, in invocation order, and a *lost* operation (one without a response)
-//! only when no completed operation makes progress. Most lost operations explain nothing, so they are never examined.
-//! Three pruning rules limit the cost of lost operations. A lost operation that would not change the state is never
-//! taken. Among lost operations with equal inputs, the earliest is taken first. A node is skipped if it was already
-//! reached with a subset of its lost operations (see [`Memo`]). None of these rules can hide a valid order.
+//! An operation is *completed* if it has a response, and *lost* otherwise. The search builds the order by backtracking:
 //!
-//! ```text
-//! candidate ──► valid and not visited ──► take it: unlink it from the list, restart at the first candidate
-//!     ▲      └► else ──► next candidate: completed ones up to the first response, then lost ones, then none ─┐
-//!     └──────────── backtrack: relink the last operation taken, and continue after it ◄──────────────────────┘
-//! ```
+//! 1. The candidates are the remaining operations that were invoked before the first remaining response. Completed ones
+//!    are tried first, in invocation order. Lost ones come last, so most are never examined; few of them explain any
+//!    response.
+//! 2. If a candidate is valid and leads to an unvisited node, append it to the order and return to step 1. A *node* is
+//!    a set of ordered operations, together with the object's resulting state.
+//! 3. If no candidate is left, remove the last operation from the order, and continue with the candidate after it.
+//!
+//! Three pruning rules limit the cost of lost operations. None of them can hide a valid order:
+//!
+//! - A lost operation that would not change the state is never appended.
+//! - Among lost operations with equal inputs, the earliest is appended first.
+//! - A node is skipped if it was already reached with a subset of its lost operations (see [`Memo`]).
 
 use std::mem;
 

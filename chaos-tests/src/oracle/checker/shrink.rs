@@ -1,11 +1,13 @@
-//! Shrinks a violation to a readable counterexample.
+//! Shrinks a non-linearizable history of client operations to a counterexample that is short enough to read.
 //!
-//! There are two reductions, and neither can make a linearizable history non-linearizable: truncating the history, so
-//! that operations that completed later count as in flight, and dropping operations that change nothing. A write is
-//! never dropped, because later reads of its value would be unexplained.
+//! There are two reductions. Neither can introduce a violation into a linearizable history:
 //!
-//! Each attempt is a search, and all attempts share one step budget. When it is exhausted, the result is the smallest
-//! history known to be non-linearizable.
+//! - Truncate the history. Operations that completed after the truncation point count as still in flight.
+//! - Drop operations that change nothing. A write is never dropped, because later reads of its value would be
+//!   unexplained.
+//!
+//! After each reduction, a new search checks whether the history is still non-linearizable. These searches share one
+//! budget of steps. When it is exhausted, the result is the smallest history known to be non-linearizable.
 
 use super::Calls;
 use super::call::Call;

@@ -1,7 +1,7 @@
-//! Renders the operations of a violation as a timeline.
+//! Renders the operations of a linearizability violation as a plain ASCII timeline.
 //!
-//! The output is plain ASCII with one line per operation and one column per event. Its width and height are bounded for
-//! any history.
+//! Each line is one operation, and each column is one event. A bar runs from the operation's invocation to its
+//! response, or ends in `?` if there was no response. For example:
 //!
 //! ```text
 //!   client 1  |-|             write 1 (0 to 3 us)
@@ -9,6 +9,8 @@
 //!   client 1        |-|       read: 2 (5 to 6 us)
 //!   client 1            |-|   read: 1 (7 to 9 us) <- no order explains this answer
 //! ```
+//!
+//! The width and height of the output are bounded, however many operations there are.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

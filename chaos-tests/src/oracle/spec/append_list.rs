@@ -1,11 +1,11 @@
-//! An append-only list that is read in full.
+//! The linearizability checker's specification of an append-only list, in which each read returns the whole list.
 //!
-//! A read shows which appends took effect, in which order and how often, so this object detects more bugs than the
-//! others.
+//! A read shows which appends took effect, in which order and how often. This specification therefore detects more bugs
+//! than the others.
 //!
-//! The longest list that was read lets the search prune early. A list only grows, so each position always holds the
-//! value that this read saw there. An append that would put a different value there is rejected immediately. The state
-//! is therefore only a length, and the search never tries append orders that a later read rules out.
+//! A list only grows, so the longest list that any client read shows which value belongs at each position. The
+//! specification immediately rejects an append that would put a different value there. The checker thus never tries an
+//! order of appends that a later read rules out, and the state needs to track only the list's length.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;

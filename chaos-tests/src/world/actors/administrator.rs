@@ -87,11 +87,12 @@ fn operator(number: u64, roles: BTreeSet<OperatorRole>) -> Option<AddOperator> {
     })
 }
 
-/// Returns command `step` of the administrator's repeating round of commands.
+/// Returns the command at index `step` of the administrator's repeating round of commands. Each round:
 ///
-/// Each round creates a join token; adds, promotes and removes an operator; and changes the backup policy. It then
-/// denies an agent identity from the previous round, requests a certificate for that identity, and fences the source's
-/// current upload.
+/// - creates a join token;
+/// - adds, promotes and removes an operator, and changes the backup policy;
+/// - revokes an agent identity from the previous round, and then requests a certificate for that identity;
+/// - fences the source's current upload.
 fn routine_command(round: u64, step: u64, checks: &ActorChecks, now_ms: u64) -> Option<Command> {
     let AddOperator { name, subject, roles } = operator(round + 1, BTreeSet::from([OperatorRole::Auditor]))?;
     let denied = joiner_identity(1, round)?.subject;

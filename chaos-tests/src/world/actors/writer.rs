@@ -1,9 +1,12 @@
-//! An actor that commits snapshots of the source, with their packs and the depots' receipts.
+//! A *writer*: a scripted client that commits snapshots as an agent does, with their packs and the depots' receipts.
 //!
-//! There are two writers, unaware of each other. The first performs scheduled runs and registers the receipts before it
-//! commits the head. The second models a copy of the same agent that was left running on an abandoned machine: it
-//! uploads occasionally without a run, and commits the head before the receipts. When either writer opens an upload,
-//! the other writer's upload is fenced.
+//! Two writers work on the same source, unaware of each other:
+//!
+//! - The first performs scheduled runs. It registers the receipts before it commits the manifest head.
+//! - The second models a copy of the same agent that was left running on an abandoned machine. It uploads occasionally
+//!   without an ordered run, and commits the head before it registers the receipts.
+//!
+//! When either writer opens an upload, the other writer's upload is fenced.
 
 use strongroom_coordinator::state::base::bytes::Signature;
 use strongroom_coordinator::state::catalog::heads::SnapshotFacts;

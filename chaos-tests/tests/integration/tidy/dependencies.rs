@@ -1,11 +1,14 @@
 //! Checks the dependencies between packages, and that `strongroom-core` uses no I/O, clocks or system randomness.
 //!
+//! The packages form layers, which `RANKS` lists in full. A package may depend only on lower layers. This outline
+//! starts with the lowest layer; *roles* are the agent, the depot and the coordinator:
+//!
 //! ```text
 //! core ◄── platform, proto ◄── host, connector ◄── model ◄── api ◄── connectors, backup ◄── repository
 //!      ◄── operations ◄── services ◄── roles ◄── node ◄── client, console ◄── cli
 //! ```
 //!
-//! Any package may have the testkit as a dev-dependency.
+//! As an exception, any package may have `strongroom-testkit` as a dev-dependency.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -112,7 +115,10 @@ pub(crate) fn rebuilt_for_tests() -> Result<Vec<Finding>, CargoError> {
         let lines = printed.lines().filter(|line| !line.starts_with("strongroom"));
         Ok(lines.map(|line| line.trim_end_matches("(*)").trim_end().to_owned()).collect())
     };
-    let (program, tests) = (list(&["--package", "strongroom", "--edges", "no-dev"])?, list(&["--workspace"])?);
+    let (program, tests) = (
+        list(&["--package", "strongroom", "--edges", "normal,no-proc-macro"])?,
+        list(&["--workspace", "--edges", "normal,dev,no-proc-macro"])?,
+    );
     let remedy = "has different features in the tests: enable them in `[workspace.dependencies]`";
     Ok(program.difference(&tests).map(|it| Finding { place: it.clone(), remedy: remedy.to_owned() }).collect())
 }

@@ -37,7 +37,7 @@ impl<'a> Modules<'a> {
             let name = exports.iter().find(is_exported).map_or(name, |line| first_word(line));
             order.iter().copied().find(|module| *module == name)
         };
-        let from_crate = format!("crate{}::", directory.rsplit_once("/src").unwrap().1.replace('/', "::"));
+        let from_crate = format!("crate{}::", directory.rsplit_once("/src").unwrap_or_default().1.replace('/', "::"));
         let mut imports = BTreeMap::<_, BTreeSet<_>>::new();
         for file in files {
             let Some(path) = file.path.strip_prefix(&format!("{directory}/")) else { continue };

@@ -26,10 +26,13 @@ pub(crate) struct SourceFile {
 }
 
 impl SourceFile {
-    /// The numbered lines before the file's first `#[cfg(test)]`. Empty for a file that contains only tests.
+    /// The numbered lines before the file's inline test module. Empty for a file that contains only tests.
     pub(crate) fn production_lines(&self) -> impl Iterator<Item = (usize, &str)> {
         let is_test = self.is_test();
-        numbered(&self.text).take_while(move |(_, line)| !is_test && line.trim() != "#[cfg(test)]")
+        let starts_tests =
+            |(line, next): (&str, &str)| line == "#[cfg(test)]" && !(next.contains("mod ") && next.ends_with(';'));
+        let end = self.text.lines().zip(self.text.lines().skip(1)).position(starts_tests);
+        numbered(&self.text).take(if is_test { 0 } else { end.unwrap_or(usize::MAX) })
     }
 
     /// Whether the file contains only tests or benchmarks.
@@ -146,6 +149,7 @@ pub(crate) mod tests {
     fn tests_at_the_end_of_a_file_are_not_production() {
         let file = sample("crates/core/src/a.rs", "one\n#[cfg(test)]\nmod tests {}\n");
         assert_eq!(file.production_lines().collect::<Vec<_>>(), [(1, "one")]);
+        assert_eq!(sample("crates/core/src/a.rs", "#[cfg(test)]\nmod tests;\none\n").production_lines().count(), 3);
         assert_eq!(sample("crates/core/src/a/tests.rs", "one").production_lines().count(), 0);
     }
 }

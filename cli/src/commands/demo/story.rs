@@ -7,6 +7,7 @@ use serde::Serialize;
 use strongroom_core::error::Code;
 use strongroom_core::id::ClassRoot;
 use strongroom_model::failure::Failure;
+use strongroom_operations::read::change_filter::FilterRequest;
 use strongroom_operations::read::diff::{DiffRequest, diff};
 use strongroom_operations::read::list;
 use strongroom_operations::sources::drift::drift;
@@ -101,7 +102,8 @@ impl<'a> Teller<'a> {
 
     /// An item that differs between two snapshots, as `find` takes it.
     pub(super) fn changed_item(&self, before: &str, after: &str) -> Result<String, Failure> {
-        let differences = diff(&self.inner, &DiffRequest { before, after, class: None, records: true })?;
+        let differences =
+            diff(&self.inner, &DiffRequest { before, after, class: None, records: true }, &FilterRequest::default())?;
         let mut changed = differences.records.into_iter().flatten().filter(|record| record.change == "changed");
         let found = changed.find_map(|record| Some(format!("{}:{}", record.class, record.key?)));
         found.ok_or_else(|| Failure::new(Code::Internal, "the simulated day changed nothing"))

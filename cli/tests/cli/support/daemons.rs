@@ -14,7 +14,7 @@ use crate::harness::{Place, Ran, kill};
 const REGION: &str = "here";
 
 /// Members, by name.
-pub(super) struct Daemons {
+pub(crate) struct Daemons {
     place: Arc<Place>,
     members: BTreeMap<String, Member>,
     identity: PathBuf,
@@ -36,7 +36,7 @@ impl Drop for Daemons {
 
 impl Daemons {
     /// Founds a group of one, and runs it.
-    pub(super) fn found(place: Arc<Place>, name: &str) -> Self {
+    pub(crate) fn found(place: Arc<Place>, name: &str) -> Self {
         let identity = place.path("ann");
         let mut daemons = Self { place, members: BTreeMap::new(), identity };
         let (folder, address) = (daemons.folder(name).display().to_string(), daemons.lay_out(name));
@@ -52,7 +52,7 @@ impl Daemons {
     }
 
     /// Has a new member join, and runs it.
-    pub(super) fn join(&mut self, name: &str) {
+    pub(crate) fn join(&mut self, name: &str) {
         let minted = self.ask(&["agent", "token", "--for", "member", "--region", REGION, "--quiet"]).done();
         let file = self.place.path("token").display().to_string();
         std::fs::write(&file, minted.out.trim()).unwrap();
@@ -64,7 +64,7 @@ impl Daemons {
     }
 
     /// Runs the member of a folder.
-    pub(super) fn start(&mut self, name: &str) {
+    pub(crate) fn start(&mut self, name: &str) {
         let folder = self.folder(name).display().to_string();
         let log = std::fs::File::create(self.place.path(&format!("{name}.log"))).unwrap();
         let mut command = self.place.command_at(name, &["-v", "coordinator", "run", &folder]);
@@ -73,37 +73,37 @@ impl Daemons {
     }
 
     /// Ends a member as a power cut would.
-    pub(super) fn kill(&mut self, name: &str) {
+    pub(crate) fn kill(&mut self, name: &str) {
         if let Some(process) = self.members.get_mut(name).and_then(|member| member.process.take()) {
             kill(process);
         }
     }
 
     /// The folder of a member.
-    pub(super) fn folder(&self, name: &str) -> PathBuf {
+    pub(crate) fn folder(&self, name: &str) -> PathBuf {
         self.place.path(name)
     }
 
     /// The id of a member.
-    pub(super) fn member_of(&self, name: &str) -> String {
+    pub(crate) fn member_of(&self, name: &str) -> String {
         let text = std::fs::read_to_string(self.folder(name).join("data/member.json")).unwrap();
         let file: Value = serde_json::from_str(&text).unwrap();
         file["member"].as_str().unwrap().to_owned()
     }
 
     /// Asks as another operator from now on, or with another certificate.
-    pub(super) fn use_identity(&mut self, folder: &Path) {
+    pub(crate) fn use_identity(&mut self, folder: &Path) {
         folder.clone_into(&mut self.identity);
     }
 
     /// The command that founds the group anew in a folder, out of what is given.
-    pub(super) fn recovery(&mut self, name: &str, from: &[&str]) -> Vec<String> {
+    pub(crate) fn recovery(&mut self, name: &str, from: &[&str]) -> Vec<String> {
         let address = self.lay_out(name);
         self.recovery_at(name, &address, from)
     }
 
     /// The same, at the address of a member that is gone for good.
-    pub(super) fn recovery_in_place_of(&mut self, lost: &str, name: &str, from: &[&str]) -> Vec<String> {
+    pub(crate) fn recovery_in_place_of(&mut self, lost: &str, name: &str, from: &[&str]) -> Vec<String> {
         let Member { address, .. } = self.members.remove(lost).unwrap();
         self.members.insert(name.to_owned(), Member { address: address.clone(), process: None });
         self.recovery_at(name, &address, from)
@@ -118,28 +118,28 @@ impl Daemons {
     }
 
     /// Asks the members that run.
-    pub(super) fn ask(&self, arguments: &[&str]) -> Ran {
+    pub(crate) fn ask(&self, arguments: &[&str]) -> Ran {
         self.ask_all(&self.running(), arguments)
     }
 
     /// Asks one member.
-    pub(super) fn ask_at(&self, name: &str, arguments: &[&str]) -> Ran {
+    pub(crate) fn ask_at(&self, name: &str, arguments: &[&str]) -> Ran {
         self.ask_all(std::slice::from_ref(&self.members[name].address), arguments)
     }
 
     /// Asks with `--json`, which must succeed; the document, checked against its schema.
-    pub(super) fn json(&self, arguments: &[&str]) -> Value {
+    pub(crate) fn json(&self, arguments: &[&str]) -> Value {
         self.ask(&[arguments, &["--json"]].concat()).done().documents().pop().unwrap()
     }
 
     /// Looks until something holds.
     #[track_caller]
-    pub(super) fn wait_for(&self, what: &str, holds: impl Fn(&Self) -> bool) {
+    pub(crate) fn wait_for(&self, what: &str, holds: impl Fn(&Self) -> bool) {
         assert!(wait::holds_within(wait::TIMEOUT, || holds(self)), "timed out waiting for {what}: {}", self.logs());
     }
 
     /// A command for the members that run.
-    pub(super) fn command(&self, arguments: &[&str]) -> Command {
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         self.command_for(&self.running(), arguments)
     }
 
@@ -161,12 +161,12 @@ impl Daemons {
     }
 
     /// Where members that run listen.
-    pub(super) fn running(&self) -> Vec<String> {
+    pub(crate) fn running(&self) -> Vec<String> {
         self.members.values().filter(|it| it.process.is_some()).map(|it| it.address.clone()).collect()
     }
 
     /// What members have logged.
-    pub(super) fn logs(&self) -> String {
+    pub(crate) fn logs(&self) -> String {
         let log = |name: &String| std::fs::read_to_string(self.place.path(&format!("{name}.log"))).unwrap_or_default();
         let each: Vec<String> = self.members.keys().map(|name| format!("--- {name}\n{}", log(name))).collect();
         each.join("\n")

@@ -154,6 +154,11 @@ pub(super) fn add_store(context: &Context<'_>, client: &Client) -> Result<Markup
 pub(super) fn set_alerts(context: &Context<'_>, client: &Client) -> Result<Markup, Failure> {
     let url = context.typed("destination").unwrap_or_default();
     let destination = if url.starts_with("smtp") { Destination::Email } else { Destination::Webhook };
-    strongroom_notify::configure::set_with_console(client, &[Setting { destination, url: Some(&url), file: None }], None, false)?;
+    strongroom_notify::configure::set_with_console(
+        client,
+        &[Setting { destination, url: Some(&url), file: None }],
+        None,
+        false,
+    )?;
     Ok(html! { "The " (destination.label()) " was saved." })
 }

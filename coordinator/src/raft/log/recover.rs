@@ -1,13 +1,15 @@
-//! Opens a log after a clean stop or a crash: finds the valid frames, and detects the loss of acknowledged ones.
+//! Opens the Raft log after a clean stop or a crash. Finds the valid *frames* (the checksummed units in which the log
+//! is written), and tells a torn last write from corruption of acknowledged data.
 //!
-//! This module tells a torn write from corruption, and makes what it reads durable before anything relies on it. After
-//! a failed sync, the page cache can show the next process data that the kernel will never write, so another sync alone
-//! proves nothing. The last frame is therefore rewritten unchanged and then synced; all earlier frames were durable
-//! before it was written. The `log/register` file, which records the newest durable frame, is then rewritten too. The
-//! preallocated next segment is renamed, to make its directory entry durable.
+//! What is read must be durable before anything relies on it. If a sync failed in the previous process, the page cache
+//! may show data that the kernel will never write, even on another sync. Opening therefore repeats three operations:
 //!
-//! A log that has lost acknowledged data is not opened. The frames before the corruption can be salvaged by recovery
-//! tools, which only read them and never act as the member.
+//! - It rewrites the last frame unchanged, and syncs it. All earlier frames were durable before that one was written.
+//! - It then rewrites the `log/register` file, which records the newest durable frame.
+//! - It renames the preallocated next log file, to make that file's directory entry durable.
+//!
+//! A log that has lost acknowledged data is not opened. Recovery tools can still salvage the frames before the
+//! corruption, because they only read them and never act as the member.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,15 +1,16 @@
-//! Determines whether the survivors could elect a leader on their own.
+//! Determines whether a cluster's surviving members could elect a leader on their own, making recovery unnecessary.
 //!
-//! This models exactly what Raft would do if the intact survivors were started:
+//! This module models exactly what Raft would do if the intact survivors were started:
 //!
-//! - A survivor campaigns with the last configuration that it has applied, which it always knows to be committed. A
-//!   later change that is only in its log does not count, because it may be the one that was interrupted.
-//! - Survivors learn each other's commit index from vote messages, as far as their own logs reach.
+//! - A candidate needs a majority of the voters in the last membership that it has applied, which it always knows to be
+//!   committed. It ignores later membership changes in its log, because the failure may have interrupted them.
+//! - Vote messages carry the sender's commit index. From it, the receiver learns which of its own entries are
+//!   committed.
 //! - A member does not vote for a candidate whose log is behind its own (Ongaro, "Consensus: Bridging Theory and
 //!   Practice", 2014, §3.6.1).
 //!
-//! A survivor may lack entries that another survivor knows to be committed. It then does not count as a candidate, even
-//! if it could win, because starting it would lose data unnecessarily.
+//! There is one exception. A survivor does not count as a candidate if it lacks entries that another survivor knows to
+//! be committed. It might win, but those entries would then be lost unnecessarily.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
-//! Replays a survivor's log on top of its state.
+//! Brings a surviving member's state up to date for recovery, by replaying its Raft log.
 //!
-//! All entries after the state's position are applied, committed or not. The replay records which are known to be
-//! committed, the configuration after each membership change, and where each term starts. If the log does not continue
-//! from the state's position, it is summarised but not applied.
+//! Every entry that the state does not include yet is applied, committed or not. The replay records which entries are
+//! known to be committed, the membership after each change to it, and where each term starts. If the log does not
+//! continue from the last entry that the state includes, the log is summarised but not applied.
 
 use std::collections::BTreeMap;
 

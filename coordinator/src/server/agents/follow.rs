@@ -1,18 +1,20 @@
-//! Serves one agent's stream, from its `Hello` until it closes.
+//! Serves the gRPC stream on which one agent receives orders from the leader and reports on its runs.
+//!
+//! The messages on the stream:
 //!
 //! ```text
-//! agent          member (leader)
-//!   │── Hello ──────►│  registered? boot number not older than the last one seen?
+//! agent            leader
+//!   │── Hello ──────►│  lists the agent's active runs
 //!   │◄──── Welcome ──│  from here on the scheduler sees the agent
-//!   │◄── StartRun ───│  once per stream, for each active run that the agent did not list
-//!   │── Progress ───►│  written to the log at most every ten seconds per run
-//!   │── RunEnded ───►│  written to the log
+//!   │◄── StartRun ───│  once per stream, for each active run that Hello did not list
+//!   │── Progress ───►│  written to the Raft log at most every ten seconds per run
+//!   │── RunEnded ───►│  written to the Raft log
 //!   │◄─── EndNoted ──│  or EndRefused, if the reported outcome is rejected
-//!   │◄──── Failure ──│  not the leader, or the agent is refused; the stream closes
+//!   │◄──── Failure ──│  this member is not the leader, or refuses the agent; the stream closes
 //! ```
 //!
-//! Validates the agent's messages: an agent may only report on and finish runs of its own sources. Its reports are
-//! persisted only in the log.
+//! The agent must be registered. Its boot number, which increases at each start, must not be lower than the last one
+//! seen. It may only report on and finish runs of its own sources. Its reports are persisted only in the Raft log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,11 +1,13 @@
-//! The barriers at which the runs of a recovery set (sources that are backed up together) wait for each other.
+//! Synchronises the runs of a *recovery set*, a group of sources that are backed up together.
 //!
-//! ```text
-//!   READY: members gather ─► FROZEN: all applications are frozen ─► OPENED: all views are established
-//! ```
+//! To take their snapshots at nearly the same time, the runs wait for each other at three barriers:
 //!
-//! The barriers live in the leader's memory. No safety property depends on them: each snapshot records when it was
-//! taken, so a barrier that is lost only spreads the set's snapshots over a longer time, or leaves the set incomplete.
+//! 1. `READY`: the runs are ready to take their snapshots.
+//! 2. `FROZEN`: every run has frozen (paused) its application.
+//! 3. `OPENED`: every run has opened a consistent view of its source.
+//!
+//! The barriers exist only in the leader's memory. Losing them is safe, because each snapshot records when it was
+//! taken. At worst, the set's snapshots are further apart in time, or some are missing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

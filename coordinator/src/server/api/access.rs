@@ -1,13 +1,13 @@
-//! Authorises operators' writes and reads.
+//! Authorises operators' commands and reads against the access policy. Only the leader makes these decisions.
 //!
-//! ```text
-//! command ──► the leader's state at proposal time ──► decision ──► stored in the entry, even if denied
-//! read ─────► the state being read ──► decision ──► the result, or a refusal that is not audited
-//! ```
+//! A **command** is checked against the leader's state just before it is proposed to the Raft log. The decision is
+//! stored in the command's log entry. Even a denied command is proposed, so that the audit log records the attempt. In
+//! two cases, a denied command is refused without a log entry:
 //!
-//! Determines when the access policy is evaluated. A denied command is still proposed if it is an audited one, so that
-//! the audit log records the attempt. It is refused here if it is not audited, or if the limit of recorded denials has
-//! been reached. Only the leader makes decisions.
+//! - Commands of its kind are not audited.
+//! - The limit on recorded denials has been reached.
+//!
+//! A **read** is checked against the same state that it reads. A denied read is not audited.
 
 use strongroom_core::id::{PolicyHash, SourceId};
 use strongroom_core::time::WallTime;

@@ -1,13 +1,15 @@
-//! Streams a backup of the full coordinator state to a client.
+//! Streams a backup of the full coordinator state to a client. The steps for one request:
 //!
 //! ```text
-//! request ──► authorise and audit ──► wait for the flush of that entry ──► copy ──► stream as a backup, in pieces
+//! authorise ──► commit an audit event ──► wait until it is in the state file ──► copy the file ──► stream the copy
 //! ```
 //!
-//! Only one temporary copy of the state file exists at a time. It is removed from the member's directory however the
-//! stream ends, and a copy left by a crash is removed when the member is opened. A client that reads nothing for a
-//! minute is disconnected. The audit entry is committed first, so every backup is audited and contains everything that
-//! was acknowledged before the request. Only the leader can propose that entry, so only the leader serves backups.
+//! The audit event is committed first, so every backup is audited and contains every write that was acknowledged before
+//! the request. Only the leader can propose that event to Raft, so only the leader serves backups.
+//!
+//! The copy is a temporary file in the member's directory, and only one exists at a time. It is removed when the stream
+//! ends for any reason. After a crash, it is removed when the member is next opened. A client that reads nothing for a
+//! minute is disconnected.
 
 use std::io::{self, Write};
 use std::sync::Arc;

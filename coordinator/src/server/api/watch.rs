@@ -1,11 +1,12 @@
-//! Watch streams, which send the current state and then its changes.
+//! Watches: streams that keep a client up to date on the deny-list, a source's runs, the audit log or Raft's status.
 //!
-//! A watch polls this member whenever an entry is applied or the member's status changes, and sends what is new. It
-//! does not poll while the member is idle, and polls a few times a second under load. A watch reports this member's
-//! state, which may lag behind the leader's but never goes backwards.
+//! A watch sends the current state first. It then polls this member for changes whenever the member applies a Raft log
+//! entry or changes its status. So an idle member is not polled, and a busy one is polled a few times a second. This
+//! member's state may lag behind the leader's, but it never goes backwards.
 //!
-//! Each poll is authorised again: a caller who has lost access through policy, roles or the deny-list receives an error
-//! and no more data. The number of watches is bounded, and each buffers at most one message.
+//! Each poll is authorised again, because the access policy, the caller's roles or the deny-list may have changed. A
+//! caller who has lost access receives an error and no more data. The number of watches is bounded, and each buffers at
+//! most one message.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;

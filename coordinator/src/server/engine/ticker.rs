@@ -1,8 +1,8 @@
-//! Determines when a tick is due.
+//! Schedules ticks: the periodic signals that Raft counts to time its heartbeats and elections.
 //!
-//! The thread is woken once per tick, slightly early or late. Ticks are therefore due on a fixed grid, not one interval
-//! after the previous tick. Otherwise a slightly early wake-up would miss every second tick, and elections would take
-//! 50% longer.
+//! The member's thread is woken once per tick interval, but slightly early or late. If each tick were due one interval
+//! after the previous one was delivered, an early wake-up would find no tick due. Every second tick would be missed,
+//! and elections would take 50% longer. Ticks are therefore due at fixed multiples of the interval.
 
 use std::time::Duration;
 

@@ -1,8 +1,10 @@
-//! Allocates the sequence numbers of one session, and tracks them while their requests are in flight.
+//! Allocates the sequence numbers by which the cluster recognises retried requests within one client session.
 //!
-//! Each request acknowledges all numbers below the oldest one in flight: those outcomes will not be requested again. So
-//! requests may run concurrently and reach the leader in any order. A number is never reused, whatever its request's
-//! outcome. No lock is held across a wait.
+//! The cluster stores each request's outcome until the client acknowledges that it will not ask for it again. This
+//! module tracks the numbers in flight, and each request acknowledges only the numbers below the oldest of them. So
+//! requests may run concurrently and reach the leader in any order.
+//!
+//! A number is never reused, whatever its request's outcome. No lock is held across a wait.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};

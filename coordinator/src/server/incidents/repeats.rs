@@ -1,7 +1,8 @@
-//! Counts repetitions of an incident within an hour.
+//! Counts repetitions of an incident within an hour, so that they don't flood the audit log.
 //!
-//! An incident is recorded whenever its count doubles, so a million attempts produce twenty events. The source is not
-//! part of an incident's key, because an attacker can name any source. The counts do not survive a restart.
+//! An incident is recorded whenever its count doubles, so a million attempts produce twenty events. Incidents that
+//! differ only in their backup source share a count, because an attacker could name a new source each time. The counts
+//! do not survive a restart.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

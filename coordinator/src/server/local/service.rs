@@ -1,11 +1,11 @@
-//! The gRPC services of a single member, for clients in the same process.
+//! Serves the gRPC API of a single-member cluster to clients in the same process. A request takes this path:
 //!
 //! ```text
 //!   LocalConnector ─ connect ─► in-memory pipe ─► operator, agent, depot and clock services ─► the member's thread
 //! ```
 //!
 //! These are the same services that a coordinator daemon runs, and they authorise each caller by its identity. No
-//! socket is opened, and no scheduler runs. The member's directory may be opened again once the service is stopped.
+//! socket is opened, and no scheduler runs. The member's directory may be opened again once the services have stopped.
 
 use std::io;
 use std::pin::Pin;

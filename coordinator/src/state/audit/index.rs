@@ -1,7 +1,10 @@
-//! An index of the audit log, with which a report skips the routine events outside its period.
+//! An index that lets a report on a time period skip most of the audit log.
 //!
-//! The wall clock can jump, so the log is not sorted by time. Each block of events has a row with its earliest and
-//! latest time, and the positions of its non-routine events. Blocks without a row are read in full.
+//! A report needs all events within its period. Outside the period, it needs only those that are not *routine*, where
+//! routine events are those that recur on a schedule. The wall clock can jump, so the log is not sorted by time.
+//!
+//! The index has one row per block of consecutive events. The row holds the block's earliest and latest time, and the
+//! positions of its non-routine events. Blocks without a row are read in full.
 
 use std::ops::RangeInclusive;
 

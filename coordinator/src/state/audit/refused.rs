@@ -1,14 +1,14 @@
-//! Audits requests that the access policy denies, aggregating repeats so that a caller can't flood the log.
+//! Audits requests that the access policy denies, aggregating repeats so that a caller can't flood the audit log.
 //!
-//! ```text
-//!   denied ─► first for this caller and action in this hour? ─ yes ─► an ordinary audit event
-//!                 │ no
-//!                 └─► counted ──(the hour ends)──► one event with the number of repeats
-//! ```
+//! Within each hour, the first denial for a given caller and action becomes an ordinary audit event. Repeats are only
+//! counted. After the hour has ended, one more event records the count. Hours are measured in cluster time, and that
+//! event is written while a Raft log entry is applied, so all members record the same events.
 //!
-//! Counts are turned into events while Raft log entries are applied, based on cluster time, so all members record the
-//! same events. Every attempt is an event or part of a count. Callers beyond the tracking limit share one count. A
-//! leader stops proposing a request that is repeated very often; the count is then a lower bound.
+//! Every denied request is thus either an event or part of a count, with two limits:
+//!
+//! - At most `KEPT_MAX` pairs of caller and action are counted separately. All further pairs share one count.
+//! - After `PROPOSED_MAX` repeats, the leader refuses the request without proposing it to Raft. The recorded count is
+//!   then a lower bound.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::RequestDigest;

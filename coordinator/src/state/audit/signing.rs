@@ -1,17 +1,20 @@
-//! The audit log's signing keys, and its newest signed checkpoint.
+//! Stores the newest audit checkpoint, and the public keys that verify audit checkpoints.
 //!
-//! ```text
-//!   a member's key ──RegisterAuditKey──► replicated, and recorded as an audit event
-//!   head of applied events ──the leader signs──► KeepCheckpoint ──► the newest checkpoint, published
-//! ```
+//! Each member has its own signing key, so no private key is ever transferred. A member registers its public key with
+//! `RegisterAuditKey`, which is audited. All keys have the same key name, which is the name of the audit log.
 //!
-//! The cluster stores a checkpoint before publishing it. The checkpoint must be signed by a registered key, cover only
-//! existing events, and be larger than the previous one. Each member has its own key, so no private key is ever
-//! transferred; all keys carry the log's name. Storing a checkpoint is not audited, or the log would grow endlessly.
+//! The leader signs a checkpoint and stores it with `KeepCheckpoint`; only then is it published. That command is not
+//! audited, or each checkpoint would add an event that needs another checkpoint. A checkpoint must:
 //!
-//! When the limit on active keys is reached, the cluster retires the oldest key that is neither a voter's newest key
-//! nor the signer of the newest checkpoint. A retired key can't sign, but its signatures stay verifiable: every key
-//! registration is a permanent audit event, covered by the signatures of later keys.
+//! - be signed by a registered key,
+//! - cover only events that exist, and
+//! - cover more events than the previous checkpoint.
+//!
+//! The number of active keys is limited. At the limit, registering a key retires the oldest unused one. A key is in use
+//! if it is a voter's newest key, or if it signed the newest checkpoint.
+//!
+//! A retired key can't sign, but its signatures stay verifiable. Its registration is a permanent audit event, which the
+//! signatures of later keys cover.
 
 use std::collections::BTreeMap;
 

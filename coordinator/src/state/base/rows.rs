@@ -1,9 +1,12 @@
-//! Typed tables of rows: layered reads, and the changes of one command.
+//! Typed tables on top of the state's key-value rows. A read searches these layers, in order:
 //!
-//! A read consults, in order: the current command's change, the overlay of unflushed rows, the frozen layer that is
-//! being flushed, and the base (the database, behind a cache). Each change updates the digest. A table is a one-byte
-//! tag that is never reused. A row's key is the tag followed by its encoded typed key; its value is encoded with
-//! postcard.
+//! 1. The writes of the current command.
+//! 2. The *overlay*: earlier commands' writes that have not been flushed yet.
+//! 3. The *frozen layer*: a previous overlay that is being flushed.
+//! 4. The *base*: the database, behind a cache.
+//!
+//! Each table is identified by a one-byte tag that is never reused. A row's key is that tag followed by the encoded
+//! typed key. Its value is encoded with postcard. Each change to a row also updates the digest of all rows.
 
 mod read_cache;
 
@@ -17,6 +20,9 @@ use serde::de::DeserializeOwned;
 use crate::state::base::digest::StateDigest;
 use crate::state::base::layer::Layer;
 use crate::state::base::tables;
+
+/// Maximum number of rows on one page.
+pub const PAGE_ROWS_MAX: usize = 1_000;
 
 /// A table: one type of row.
 pub trait Table {

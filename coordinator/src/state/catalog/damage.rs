@@ -1,4 +1,6 @@
-//! Records which copies are damaged.
+//! Records which snapshots are damaged on which depot.
+//!
+//! Damage to one snapshot also affects the increments that follow it. In this example, snapshot 2 is damaged:
 //!
 //! ```text
 //!   snapshots   1 (full) ── 2 ── 3 ── 4      5 (full) ── 6
@@ -6,8 +8,8 @@
 //!   affected                2 ── 3 ── 4                         up to the next full snapshot
 //! ```
 //!
-//! Only a depot's own report stops its copy from counting. Any other party that finds damage can only request that the
-//! depot checks its copy.
+//! A copy stops counting towards a snapshot's required copies only when the depot that holds it reports the damage. Any
+//! other party that finds damage can only request that the depot checks its copy.
 
 use std::collections::BTreeMap;
 

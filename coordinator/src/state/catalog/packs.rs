@@ -1,4 +1,8 @@
-//! Tracks each pack's source, the heads that list it, and whether it has enough compliant copies.
+//! Tracks each pack's source, the snapshots that use it, and whether it has enough compliant copies.
+//!
+//! A manifest head records only the packs that were added or dropped since the previous head. A pack's row therefore
+//! holds the range of heads that list the pack. Applying a new head leaves the rows of unchanged packs alone, so its
+//! cost depends only on the packs added or dropped. For example, these are the ranges of two packs over six heads:
 //!
 //! ```text
 //!   heads      1   2   3   4   5   6
@@ -6,8 +10,7 @@
 //!   pack b             ├──────────►       live: the newest head lists it
 //! ```
 //!
-//! A head records only its difference from the previous one, and the cost of applying a head depends only on that
-//! difference, because a pack's row holds the range of heads that list it. Each source also has a set of live packs. A
+//! A pack is *live* while its source's newest head lists it. The set of live packs is also stored for each source. A
 //! pack belongs to one source permanently.
 
 use serde::{Deserialize, Serialize};

@@ -1,8 +1,10 @@
-//! Tracks snapshots that are durable but not yet protected, with the number of their packs that lack compliant copies.
+//! Tracks *pending* snapshots: those that are committed, but need more copies before they are protected.
 //!
-//! When a pack gets its last required copy, that number drops for every head that lists it; at zero the snapshot is
-//! protected. When the rules change (the backup policy, a jurisdiction's countries, a lost depot), a source's packs are
-//! re-evaluated once, at its next commit or receipt.
+//! Each pending snapshot has a count of its packs that lack enough compliant copies. When a pack gets its last required
+//! copy, the count drops for every snapshot that uses the pack. At zero, the snapshot is protected.
+//!
+//! Which copies suffice can change: the backup policy or a jurisdiction's countries may be edited, or a depot may be
+//! lost. A source's packs are then re-evaluated once, at its next snapshot commit or receipt.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{SnapshotId, SourceId};

@@ -138,11 +138,14 @@ pub(crate) fn entry(
     }))
 }
 
-/// The snapshots that are never forgotten.
+/// The snapshots that must not be forgotten.
 ///
-/// These are the snapshots just before and after each suspect change whose finding is still open. A registered source
-/// also keeps its newest snapshot, its newest snapshot that is complete and protected, and its newest snapshot that is
-/// complete, protected and has no damaged copy.
+/// These include the snapshots just before and after each suspect change whose finding is still open. A source that is
+/// still registered also keeps:
+///
+/// - its newest snapshot,
+/// - its newest snapshot that is complete and protected, and
+/// - its newest snapshot that is complete, protected and has no damaged copy.
 pub(crate) fn indispensable(
     rows: &impl Lookup,
     source: SourceId,

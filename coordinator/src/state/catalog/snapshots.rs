@@ -1,14 +1,15 @@
-//! Commits snapshots to their source's chain of heads.
+//! Adds snapshots to the catalog, with the command `CommitSnapshot`.
 //!
-//! ```text
-//!   CommitSnapshot ─► durable ──(every pack has enough compliant copies)──► protected
-//! ```
+//! A snapshot is accepted only from its source's current upload session (see `uploads.rs`). Its manifest head must
+//! directly follow the source's newest head. Only `retention/pruning.rs` removes a snapshot.
 //!
-//! A head is accepted only from the live upload, and only if it follows the source's newest head. A snapshot is marked
-//! protected once; the status that users see is computed from the current copies and policy
-//! (`placement/protection.rs`). The newest snapshots that are not yet marked protected are tracked as pending. A
-//! snapshot that drops out of the pending list is never marked, but is shown as protected once enough depots have
-//! confirmed its manifest. Only `retention/pruning.rs` removes a snapshot.
+//! A committed snapshot is marked *durable*. It is marked *protected* once each of its packs has enough compliant
+//! copies. Until then it is on its source's list of pending snapshots. That list keeps only the newest ones, and a
+//! snapshot that drops out of it is never marked protected.
+//!
+//! The mark is set only once, and is not the status that users see. `placement/protection.rs` computes that status from
+//! the current copies and backup policy. So a snapshot that dropped out of the pending list is still shown as protected
+//! once enough depots have confirmed its manifest.
 
 mod of_head;
 mod recovered;

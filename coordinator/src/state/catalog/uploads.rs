@@ -1,13 +1,14 @@
-//! The tables of upload sessions and fencing epochs, and the commands that close and fence a session.
+//! Upload sessions, which ensure that only one writer at a time can commit snapshots of a source.
 //!
-//! ```text
-//!   OpenUpload ─► live, epoch e ─┬─► closed
-//!                                └─► fenced by e' > e: a newer upload, another agent, or FenceUpload
-//! ```
+//! Each source has an *upload epoch*, a counter that only increases. `OpenUpload` (in `schedule::open_upload`) starts a
+//! session under a new epoch. That session is *live*: it alone may commit, and each commit must state its epoch. A
+//! session ends in one of two ways:
 //!
-//! Each source has an epoch that only increases, and only its live session may commit, under that session's epoch. A
-//! writer that resumes after a pause is fenced by a log entry, never by a clock. `OpenUpload` is in
-//! `schedule::open_upload`.
+//! - `CloseUpload` closes it.
+//! - A higher epoch fences it. The epoch increases when a newer session opens, when the source moves to another agent,
+//!   or through `FenceUpload`.
+//!
+//! So an outdated writer that resumes after a pause is stopped by a Raft log entry, never by a clock.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{AgentId, RunId, SourceId, UploadId};

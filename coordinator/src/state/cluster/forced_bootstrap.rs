@@ -1,15 +1,14 @@
-//! Records forced bootstraps of the cluster (by whom, from what, and when), and audits backups of its state.
+//! Records forced bootstraps of the cluster, and audits backups of its state.
 //!
-//! ```text
-//!   quorum lost ──► a survivor's log ─┐
-//!                                     ├──► Refound, applied once with a single member ──► a new epoch
-//!   all lost ─────► a backup ─────────┘
-//! ```
+//! A *forced bootstrap* creates a new single-member cluster after the quorum was lost. It takes the state from a
+//! surviving member's Raft log or, if no member survived, from a backup. It starts a new *cluster epoch*. No member of
+//! the previous epoch belongs to the new one, not even a member that was registered but never joined.
 //!
-//! The record tells readers of the audit log that events just before the forced bootstrap may have been lost, even if
-//! others have already seen them. `Refound` is never sent over the network: the process that creates the new epoch's
-//! first data directory applies it. No member of the previous epoch belongs to the new one, including members that were
-//! registered but never joined.
+//! The command `Refound` records who forced the bootstrap, from what state, and when. This warns readers of the audit
+//! log that the events just before it may have been lost, even events that someone had already read.
+//!
+//! `Refound` is never sent over the network. The process that creates the new cluster's first data directory applies
+//! it, once.
 
 use std::collections::BTreeSet;
 

@@ -1,14 +1,17 @@
-//! Audit events for membership changes and leadership transfers.
+//! Writes the audit events for membership changes and leadership transfers. The `raft` crate performs both.
 //!
 //! ```text
-//!   AskChange ── in the entry of the change ──► "member.change": requester, decision, change
-//!   the change takes effect ──────────────────► "member.configured": old and new configuration
-//!   HandOver ── before the transfer ──────────► "member.transfer": requester, old and new leader
+//!   audit action        written                        contents
+//!   member.change       by AskChange                   requester, access decision, requested change
+//!   member.configured   when the change takes effect   old and new membership
+//!   member.transfer     by HandOver, before transfer   requester, current and intended leader
 //! ```
 //!
-//! Membership and leadership themselves are determined by the `raft` crate. The two events of a change have the same
-//! log index. A joint change has two steps, both audited; the cluster itself is the actor of the second. For a
-//! transfer, the log records the request but not the resulting leader.
+//! `AskChange` is carried in the Raft log entry of the membership change, so the first two events have the same Raft
+//! log index. A change that uses Raft's joint consensus takes effect in two steps, and both are audited. The second
+//! step's event names the cluster itself as the actor.
+//!
+//! For a transfer, the audit log records the request, but not which member actually became the leader.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::RequestDigest;

@@ -1,13 +1,16 @@
-//! The cluster's commit rule and its preferred leader regions.
+//! Stores two settings of the cluster in one row: the commit rule, and the regions preferred for the leader.
 //!
-//! One row holds the operators' settings; the leader enforces them according to where the voters are. By default, a
-//! commit must span regions whenever the voters do.
+//! The *commit rule* says which voters must have a write before it is committed. By default, the write must reach at
+//! least two regions if the voters span several. The leader enforces both settings.
 //!
-//! `SetCommitRule` and `PreferRegions` carry the version that their caller saw, so they can be retried without a
-//! session. This is required: while a region is down, a cluster that commits across regions can't open a session
-//! either. Each setting has its own version, so a pending change to one never blocks a change to the other. The result
-//! of a change to the commit rule depends only on that rule ([`CommitRuleRow::after`]), so it can be predicted while it
-//! is pending ([`crate::state::pending_rule`]).
+//! Most commands need a client session to be retried safely. But opening a session is itself a write, which the default
+//! rule can block while a region is down. So `SetCommitRule` and `PreferRegions` need no session. Instead, each carries
+//! the version of the setting that its caller saw. Each setting has its own version, so an uncommitted change to one
+//! never blocks a change to the other.
+//!
+//! The result of `SetCommitRule` depends on no state except the current rule and its version
+//! ([`CommitRuleRow::after`]). So [`crate::state::pending_rule`] can predict that result before the command is
+//! committed.
 
 use std::collections::BTreeSet;
 

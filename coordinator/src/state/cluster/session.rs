@@ -1,15 +1,15 @@
 //! Client sessions, which make a retried request take effect only once.
 //!
-//! ```text
-//!   acknowledged below          current request
-//!        │ outcomes stored      │
-//!   ─────▼──────────────────────▼──────────────────► sequence
-//!   discarded    at most 1,024       rejected: full
-//! ```
+//! A client opens a session, and gives each request a sequence number. The session stores each request's outcome,
+//! whether success or rejection. A retry has the same number, and gets the stored outcome.
 //!
-//! See Ongaro, "Consensus: Bridging Theory and Practice", 2014, §6.3. A session expires after a week of cluster time
-//! without use; its client must then treat the outcomes of unanswered requests as unknown. Rejections are stored like
-//! successes.
+//! Each request also carries `acknowledged_below`: the client no longer needs the outcomes below that number, so they
+//! are discarded. A session has space for the next 1,024 numbers. A request beyond those is rejected as `SessionFull`.
+//!
+//! A session expires after a week of cluster time without use. Its client must then treat the outcomes of unanswered
+//! requests as unknown.
+//!
+//! See Ongaro, "Consensus: Bridging Theory and Practice", 2014, §6.3.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::ClientSession;

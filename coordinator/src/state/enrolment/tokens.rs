@@ -1,21 +1,24 @@
-//! Single-use join tokens for agents, depots, members and operators.
+//! Join tokens: single-use secrets with which agents, depots, members and operators enrol in the cluster.
 //!
-//! ```text
-//!   MintToken ─► open ─┬─► spent: exactly one enrolment wins ──(the same key again)──► retry (`spent`)
-//!                      ├─► revoked
-//!                      └─ (expires in cluster time)
-//! ```
+//! `MintToken` creates a token for one role and region, and for an agent or depot also one site. Only the hash of the
+//! secret is stored, and the secret never appears in a command. The token is *open* until an enrolment spends it, it is
+//! revoked, or it expires in cluster time. Spent and revoked tokens are kept as a record of who admitted whom.
 //!
-//! A token is stored as the hash of its secret, bound to a role and a place; the secret never appears in a command.
-//! Spent and revoked tokens are kept as a record of who admitted whom.
+//! Exactly one enrolment can spend a token (`SpendToken`). A client that got no response can retry for a limited time.
+//! The retry is recognised by its public key, so it needs no client session (see the `spent` module).
 //!
-//! A token never grants another party's identity. It admits a new identity or, if its terms say so, readmits a
-//! registered one that lost its key or was offline for too long; the same command denies that identity's earlier
-//! certificates. Operators are always registered first, and their roles come from the registry, never from the token's
-//! bearer. A token becomes invalid when the operator whom it would enrol is removed (even if added again) or gets other
-//! roles, and when the operator who minted it is removed. Removed agents and members never return under their ids.
+//! A token never grants another party's identity:
 //!
-//! Spending needs no session: for a limited time, a client that got no response can retry with the same key.
+//! - Normally it admits a new identity. Removed agents and members never return under their old ids.
+//! - A token can instead be created to readmit a registered identity that lost its key or was offline for too long.
+//!   Spending such a token also revokes that identity's earlier certificates.
+//! - An operator must be registered before enrolling. The roles come from the registry, never from the token's bearer.
+//!
+//! A token also becomes invalid in these cases:
+//!
+//! - The operator whom it would enrol is removed, even if added again later.
+//! - That operator's roles change.
+//! - The operator who created the token is removed.
 
 mod open;
 mod spent;

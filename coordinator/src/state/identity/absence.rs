@@ -1,9 +1,11 @@
-//! Decides which certificate of an identity may be renewed after a long absence: the most recent one, unless it was
-//! denied.
+//! Decides which expired certificate a host may renew after it has been offline for a long time.
 //!
-//! Below the feature level `LONG_ABSENCE`, a denied serial number is dropped after about ten days. The state therefore
-//! records the time since which no deny-list entry has been dropped early. A certificate is refused if an entry for it
-//! could have been dropped before that time.
+//! Only its most recent certificate qualifies, and only if that certificate was never revoked.
+//!
+//! The list of revocations (the deny-list) can't always prove that. Until the cluster enables the feature level
+//! `LONG_ABSENCE`, the list drops a revoked certificate after about ten days. The cluster therefore records the time
+//! since which no entry has been dropped early. A certificate is refused if it is old enough to have been revoked and
+//! dropped from the list before that time.
 
 use strongroom_core::id::CertificateSerial;
 

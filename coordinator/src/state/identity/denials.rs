@@ -1,4 +1,6 @@
-//! The deny-list, which revokes identities and certificates before they expire.
+//! The deny-list, which revokes a certificate before it expires, or an identity with all its certificates.
+//!
+//! The list has a version number, which only increases. The life of an entry, starting with the `Deny` command:
 //!
 //! ```text
 //!   Deny ─► listed under the next version ──(every affected certificate has expired)──► removed from the list
@@ -6,14 +8,17 @@
 //!             └─► a denied identity never gets another certificate
 //! ```
 //!
-//! The list is bounded and its version only increases. A denial is never lifted: a host that is admitted again joins
-//! under a new identity. Every handshake searches the list, so an entry is dropped once the last certificate that it
-//! could match has expired, including the grace period. From the feature level `LONG_ABSENCE` on, the entry is kept for
-//! five more years. This is measured in cluster time, which never runs ahead of wall-clock time. An issuer's entry
-//! stays, because its certificates come from the root and the cluster does not track them.
+//! A revocation is never undone: a host that is admitted again joins under a new identity.
 //!
-//! A denial that does not fit is rejected with an error, never accepted and left unenforced. Part of the capacity is
-//! reserved for removed members.
+//! Every TLS handshake searches the list, so obsolete entries are dropped. Their age is measured in cluster time, which
+//! never runs ahead of wall-clock time.
+//!
+//! - An entry is kept until every certificate that it could match has expired and its renewal grace period has ended.
+//! - Once the cluster has enabled the feature level `LONG_ABSENCE`, the entry is kept for five more years.
+//! - An issuer's entry is kept forever: the root CA signs issuer certificates, and the cluster does not track them.
+//!
+//! The list has a fixed capacity, part of which is reserved for removed members. A revocation that does not fit fails
+//! with an error. It is never accepted and left unenforced.
 
 use std::time::Duration;
 

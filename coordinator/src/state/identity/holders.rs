@@ -1,15 +1,17 @@
-//! Tracks the certificates of each identity: limits issuance, prunes old records, and can deny all of an identity's
-//! certificates at once.
+//! Tracks the certificates issued to each identity (a host or operator), to limit how many it gets per day and to
+//! revoke them all at once. Also prunes the records of old certificates.
+//!
+//! The life of a certificate's record, where "counted" means that it counts towards the daily limit:
 //!
 //! ```text
 //!   IssueCertificate ─► counted ──(one day)──► no longer counted ──(15 days after issue)──► pruned
-//!                         │
-//!   enrolled again ───────┤
-//!   removed ──────────────┴─► denied; no earlier certificate can be renewed
+//!                           │
+//!   identity enrols again ──┤
+//!   identity is removed ────┴─► revoked; none of the identity's earlier certificates can be renewed
 //! ```
 //!
-//! Durations are in cluster time, which never runs ahead of wall-clock time, so a certificate is counted and kept for
-//! at least as long as it is usable.
+//! Durations are in cluster time, which never runs ahead of wall-clock time. A certificate is therefore counted and
+//! kept for at least as long as it is usable.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::CertificateSerial;

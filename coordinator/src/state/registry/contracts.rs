@@ -1,16 +1,17 @@
-//! Backup policies as stored in the Raft log and the state rows, and the parts of a policy (its terms) that the state
-//! machine enforces.
+//! Defines how a backup policy is stored in the Raft log and the cluster state, and which parts of it are enforced
+//! there.
 //!
-//! ```text
-//!   the proposer validates the policy ─► BackupPolicyDocument ─► every member checks its bounds ─► EnforcedTerms
-//! ```
+//! A `BackupPolicyDocument` is the policy's JSON, at most [`CONTRACT_BYTES_MAX`] bytes. Decoding fails unless the JSON
+//! has the structure of a policy. `EnforcedTerms` are the parts of the policy that the state machine enforces. They are
+//! derived only from the document, so the state machine can't disagree with the run planner, which also reads it.
 //!
-//! A document is the policy's JSON, at most [`CONTRACT_BYTES_MAX`] bytes, and can be decoded only if it has the
-//! structure of a policy. Terms are derived only from the document, so the planner and the state can't disagree.
+//! A policy is checked twice:
 //!
-//! Nothing that depends on time zone rules is checked here, because members must have identical rows even with
-//! different zone data. The proposer validates the full policy. Decoding needs no zone data: absolute times carry their
-//! offset.
+//! 1. It is validated in full before it is proposed to the Raft log.
+//! 2. Every member checks the document's bounds when it applies the log entry, and derives the `EnforcedTerms`.
+//!
+//! The second check omits everything that depends on time zone rules, because members with different zone data must
+//! still reach identical states. Decoding needs no zone data either: absolute times include their UTC offset.
 
 use std::collections::BTreeSet;
 

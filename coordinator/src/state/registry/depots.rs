@@ -1,14 +1,16 @@
 //! The registry of depots: where each is, and whether its copies count towards backup policies.
 //!
+//! The states of a depot:
+//!
 //! ```text
 //!   joins ─► active ◄──► draining
 //!              │  ▲         │
 //!              ▼  │         ▼
-//!              lost ◄───────┘     back from lost: a new generation, with no receipts
+//!              lost ◄───────┘
 //! ```
 //!
-//! Copies in a lost depot do not count. If the depot returns, its earlier copies still do not count until it has signed
-//! new receipts for them.
+//! Copies in a lost depot do not count. If the depot returns, it has a new generation number, which invalidates its
+//! earlier receipts. Its copies count again only after it has signed new receipts for them.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::DepotId;

@@ -1,16 +1,20 @@
-//! The registry of coordinator members: their identities, addresses and boot counts.
+//! The registry of coordinator members: their identities, their addresses, and how often each has started.
+//!
+//! The states of a member. Only the Raft configuration determines whether it is a learner or a voter:
 //!
 //! ```text
 //!   PutMember ─► registered ─► learner ◄─► voter
-//!                     │           │           │      by configuration changes
-//!                     └───────────┴───────────┴─► removed: a permanent tombstone
+//!                     │           │           │
+//!                     └───────────┴───────────┴─► removed: its row stays permanently, as a tombstone
 //! ```
 //!
-//! Ids are never reused, and a member that joins with a token must bring an unknown id. Each boot must present a higher
-//! count than the last, which rejects a data directory that was rolled back or copied. Only the Raft configuration
-//! determines whether a member votes. A certificate subject belongs to a member only if it names the member's region
-//! and equals the subject of the member's first certificate. The log entry that removes a member also adds the member
-//! to the deny-list. If that list is full, the tombstone alone blocks the member.
+//! These rules keep a process from posing as a member:
+//!
+//! - Ids are never reused. A member that joins with a token must present an id that the cluster does not know.
+//! - Each start must report a higher boot count than the last. This rejects a rolled-back or copied data directory.
+//! - A member's certificates must all have the same subject as its first, and that subject must name its region.
+//! - The log entry that removes a member also revokes its certificates, by adding it to the deny-list. If the deny-list
+//!   is full, the tombstone alone blocks the member.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,11 @@
 //! The registry of operators and their roles.
 //!
-//! At least one operator who can operate the cluster always remains. The access policy decides what a role may do,
-//! before a command is proposed. The log entry that removes an operator also denies their certificates and invalidates
-//! tokens minted for or by them, so nothing becomes valid again if they are added back. If the deny-list has no space
-//! for this, the removal is rejected.
+//! At least one operator who can operate the cluster always remains. The access policy decides what a role may do, and
+//! is evaluated before a command is proposed to the Raft log.
+//!
+//! Removing an operator also revokes their certificates, and invalidates the join tokens created for or by them. All
+//! this happens in one log entry, and none of these credentials becomes valid again if the operator is added back. The
+//! removal is rejected if the list of revocations (the deny-list) is full.
 
 use std::collections::BTreeSet;
 

@@ -1,22 +1,27 @@
 //! The tables of backup runs, which the scheduler starts and agents report on.
 //!
+//! The states of a run, and the commands that change them:
+//!
 //! ```text
 //!   QueueRun ─► queued ──StartRun──► started ──FinishRun──► succeeded · durable · failed · abandoned
 //!                  └────────────FinishRun (failed, abandoned)──────────────────────────┘
 //! ```
 //!
-//! Five rules apply:
+//! A *schedule period* lasts from one scheduled backup time to the next. Manual runs belong to no period. A *host
+//! group* is the set of sources on one database host. Five rules apply:
 //!
 //! - A source has one run at a time.
-//! - A schedule period that has succeeded is never started again, nor is an earlier one.
-//! - A host group (the sources on one database host) has no more concurrent runs than its cap, unless a run is forced
-//!   or belongs to a recovery set.
-//! - A planned run does not start if the schedule state has changed since the planner read it.
-//! - Only a complete and protected snapshot is a success.
+//! - After a period's run has succeeded, no run starts for that period or an earlier one.
+//! - A host group has a limit on concurrent runs. Forced runs may exceed it. So may the runs of a recovery set, which
+//!   is a set of sources that are backed up together.
+//! - A planned run does not start if the source's schedule state has changed since the planner read it.
+//! - A run succeeds only if its snapshot is complete and *protected*: it has the copies that the backup policy
+//!   requires.
 //!
-//! A run whose snapshot waits for copies ends as durable (captured), which frees its slot in the host group, and counts
-//! as a success once the snapshot is protected. Manual runs belong to no period. A source's newest runs and all
-//! unfinished runs are kept.
+//! If the snapshot still lacks copies, the run ends as `durable` (captured), and no longer counts towards the host
+//! group's limit. It counts as a success once the snapshot is protected.
+//!
+//! The tables keep each source's newest runs and all unfinished runs.
 
 use std::cmp::Reverse;
 

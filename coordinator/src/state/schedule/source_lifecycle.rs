@@ -1,14 +1,14 @@
 //! The commands that retire a source or change its metadata.
 //!
-//! ```text
-//!   source ──RetireSource──► tombstone      its name is free; its heads, packs and runs stay
-//! ```
+//! `RetireSource` permanently ends a source's backups. It is rejected while a run is in progress. Otherwise:
 //!
-//! Retiring is rejected while a run is in progress; it cancels a queued run and fences the live upload. A retired
-//! source accepts no run, upload or backup policy, and its id is never reused. Its snapshots stay restorable and its
-//! manifest heads verifiable.
+//! - A queued run is cancelled, and an open upload is fenced, so that it can't add a snapshot.
+//! - The source is replaced by a tombstone, which accepts no run, upload or backup policy.
+//! - Its name can be reused, but its id never is.
+//! - Its manifest heads, packs and runs are kept, so snapshots can still be restored and heads verified.
 //!
-//! Assigning a source to another agent fences the previous agent's upload. The home domain can't be changed.
+//! Of the metadata, the agent can be changed, which fences the previous agent's upload. The home domain can't be
+//! changed.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::SourceId;

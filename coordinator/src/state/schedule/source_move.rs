@@ -1,13 +1,15 @@
 //! Moves a source to another agent, in steps that survive a crash of the operator's client.
 //!
+//! The steps (capitalised), and the states that they lead to:
+//!
 //! ```text
 //!   Fence ─► fenced ─Restored─► restored ─Adopt─► adopted ─Finish─► done
 //!              └────── Cancel ─────┴─► back with the former agent
 //! ```
 //!
-//! After the fence, the former agent can neither upload nor commit, so the history can't fork. The new agent can't
-//! upload or commit until the `Adopt` step. It then signs with a new key; the former keys are kept, because they verify
-//! the earlier snapshots.
+//! After `Fence`, the former agent can neither upload nor commit snapshots, so the source's history can't fork.
+//! `Restored` records a verified restore into the new agent's database. Only after `Adopt` can the new agent upload and
+//! commit. It signs with a new key. The former agents' keys are kept, because they verify the earlier snapshots.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{AgentId, HostGroup, SnapshotId, SourceId};

@@ -1,4 +1,5 @@
-//! Tests of the commit rule and the preferred regions, whose changes must name the version that the caller saw.
+//! Tests of two cluster settings: whether commits must reach a second region, and which regions should lead.
+//! A change must name the version of the settings that its caller last read.
 
 use super::world::{World, jurisdiction_name, name};
 use crate::state::cluster::rules::{

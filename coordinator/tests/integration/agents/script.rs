@@ -156,7 +156,7 @@ impl Script {
             }
             Message::EndNoted(it) => self.received_sender.send_modify(|received| received.noted.push(it.run)),
             Message::EndRefused(it) => {
-                self.received_sender.send_modify(|received| received.refused.push((it.run, it.is_over)))
+                self.received_sender.send_modify(|received| received.refused.push((it.run, it.is_over)));
             }
             Message::Welcome(_) | Message::Failure(_) => {}
         }

@@ -1,15 +1,18 @@
-//! Checkpoints (C2SP `tlog-checkpoint`): a statement of a log's size and root, and its signed form.
+//! Audit checkpoints: statements of the audit log's size and Merkle root, unsigned and signed.
+//!
+//! A checkpoint is text in the format of the C2SP `tlog-checkpoint` specification:
 //!
 //! ```text
-//!   ORIGIN                      the log's name, and that of its key
-//!   SIZE                        decimal, without leading zeros
-//!   BASE64(root)
-//!   EXTENSION                   optional lines, which are not interpreted
+//!   line           content
+//!   ORIGIN         the log's name, which is also the name of the log's own signing key
+//!   SIZE           the number of events, in decimal, without leading zeros
+//!   BASE64(root)   the Merkle root
+//!   EXTENSION      optional further lines, which are not interpreted
 //! ```
 //!
-//! Parsing yields a [`SignedCheckpoint`], which proves nothing. [`SignedCheckpoint::verify`] turns it into a
-//! [`VerifiedCheckpoint`] on two conditions: the log's own key signed it, and every signature attributed to a trusted
-//! key is valid. The log's own key is the one with the log's name.
+//! Parsing yields a [`SignedCheckpoint`], whose signatures are not yet checked. [`SignedCheckpoint::verify`] turns it
+//! into a [`VerifiedCheckpoint`] on two conditions: the log's own key signed it, and every signature that claims to be
+//! from a trusted key is valid.
 
 use std::fmt;
 

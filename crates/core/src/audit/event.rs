@@ -1,21 +1,24 @@
-//! An audit event and its binary encoding.
+//! An audit event, which records one request and its result, and the event's binary encoding.
+//!
+//! The fields, in encoded order. A `text` is a varint length followed by that many bytes:
 //!
 //! ```text
-//!   version         1   1
-//!   log index           varint: the entry of the replicated log that led to it
-//!   accrued             varint: milliseconds of cluster time
-//!   wall                varint, zigzag: µs since 1970, UTC, on the leader's clock
-//!   actor               varint length ≤ 256, text
-//!   action              varint length ≤ 64, text
-//!   object              varint length ≤ 256, text, may be empty
-//!   request        32   digest of the request
-//!   decision        1   0 allowed · 1 denied · 2 system
-//!   policy         32   hash of the policy that decided
-//!   result              varint length ≤ 16, text; empty means success
+//!   field       encoding        content
+//!   version     1 byte          always 1
+//!   log index   varint          the Raft log entry that caused the event
+//!   accrued     varint          cluster time, in milliseconds
+//!   wall        zigzag varint   the leader's wall clock, in µs since 1970, UTC
+//!   actor       text ≤ 256      who sent the request
+//!   action      text ≤ 64       what was requested
+//!   object      text ≤ 256      what the action applies to; may be empty
+//!   request     32 bytes        digest of the request
+//!   decision    1 byte          0 allowed · 1 denied · 2 system
+//!   policy      32 bytes        hash of the access policy that made the decision
+//!   result      text ≤ 16       empty means success
 //! ```
 //!
 //! Each event has exactly one encoding, and decoding accepts nothing else. Events contain identities and digests, never
-//! record contents. Their order is given by their position in the log; the wall clock time is only informational.
+//! record contents. Events are ordered by their position in the audit log; the wall-clock time is only informational.
 
 mod text;
 

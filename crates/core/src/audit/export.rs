@@ -1,22 +1,27 @@
-//! The export of a whole audit log: lines of text that can be verified with only the public keys.
+//! The export of a whole audit log: a file that can be verified with only the public keys.
+//!
+//! The file has one JSON object per line, in this order:
 //!
 //! ```text
-//!   {"line":"header", …}          schema, origin, public keys
-//!   {"line":"event", …}           one for each event, in order, from the first
-//!   {"line":"checkpoint", …}      a signed note, directly after the events that it covers
-//!   …
-//!   {"line":"checkpoint", …}      a checkpoint follows the last event
-//!   {"line":"end", …}             counts, and the SHA-256 of all lines before
+//!   line                          content
+//!   {"line":"header", …}          the schema, the log's name (origin) and the public keys
+//!   {"line":"event", …}           one line per event, in order, starting with the log's first event
+//!   {"line":"checkpoint", …}      a signed audit checkpoint that covers all events above it
+//!   …                             more events and checkpoints
+//!   {"line":"checkpoint", …}      a final checkpoint, after the last event
+//!   {"line":"end", …}             counts, and the SHA-256 of all earlier lines
 //! ```
 //!
-//! Each checkpoint directly follows the events that it covers. A single pass that keeps only a [`super::Frontier`] in
-//! memory can therefore verify any number of checkpoints, and a modification can be located between two checkpoints.
-//! Each line has one canonical form: a parsed line is serialised again and must give the same bytes, including the line
-//! feed. This also ensures that the readable fields match the event's bytes.
+//! Each checkpoint directly follows the events that it covers. One pass can therefore verify all checkpoints, with only
+//! the Merkle tree's right edge ([`super::Frontier`]) in memory. It can also locate a change between two checkpoints.
 //!
-//! An event is authentic if a trusted key signed the checkpoint that follows the event. The end line is unsigned. It
-//! detects truncation, and damage to bytes that no signature covers. The exporter can still omit the newest events
-//! along with their checkpoints, and only a reader with a later checkpoint can detect that.
+//! Each line has one canonical form. The verifier serialises each parsed line again and requires the same bytes,
+//! including the line feed. An event line holds both the binary event and readable fields, so this check also ensures
+//! that the two agree.
+//!
+//! An event is authentic if a trusted key signed the checkpoint that follows it. The end line is unsigned. It detects
+//! truncation, and damage to bytes that no signature covers. The exporter can still omit the newest events along with
+//! their checkpoints. Only a reader who has a later checkpoint can detect that.
 
 mod line;
 mod lines;

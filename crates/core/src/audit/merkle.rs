@@ -1,19 +1,22 @@
-//! The Merkle tree over the events: its hash functions, and the frontier for appending to it.
+//! The Merkle tree over the audit events: its hash functions, and appending without the whole tree in memory.
 //!
-//! As in RFC 9162 §2.1.1, a leaf is `SHA-256(00 ‖ event)`, a node is `SHA-256(01 ‖ left ‖ right)`, the left subtree's
-//! size is the largest power of two below the tree's size, and the empty tree hashes to `SHA-256("")`.
+//! Hashing follows RFC 9162 §2.1.1. A leaf is `SHA-256(00 ‖ event)`, and an inner node is `SHA-256(01 ‖ left ‖ right)`.
+//! The left subtree's size is the largest power of two below the tree's size. The empty tree hashes to `SHA-256("")`.
 //!
-//! A frontier holds the roots of the full subtrees into which the tree decomposes, largest first: one hash for each bit
-//! set in the size. That is enough to append and to compute the root, but proves nothing by itself. For proofs, the
-//! store keeps rows of hashes, which C2SP `tlog-tiles` divides into tiles of 256. Row 0 has the leaf hashes, and row L
-//! the hashes of full subtrees of 256^L leaves. Each hash above row 0 is returned once, by the append that fills its
-//! subtree.
+//! A tree splits into full subtrees, one for each bit that is set in its size: 13 leaves split into 8, 4 and 1. The
+//! roots of these subtrees are the *frontier*, which is enough to append a leaf and to compute the root. Its encoding:
 //!
 //! ```text
-//!   version   1   1
-//!   size      8   leaves, big-endian
-//!   hashes   32   of each full subtree, largest first: one for each bit that is set in the size
+//!   field     bytes     content
+//!   version   1         always 1
+//!   size      8         the number of leaves, big-endian
+//!   hashes    32 each   the root of each full subtree, largest subtree first
 //! ```
+//!
+//! Proofs need more hashes than the frontier has, so the caller stores every eighth level of the tree as a *row*. Row 0
+//! has the leaf hashes, and row L has the roots of the full subtrees of 256^L leaves. When a new leaf fills such a
+//! subtree, `Frontier::append` returns the subtree's root. The caller must store it then, as it is not returned again.
+//! The C2SP `tlog-tiles` specification divides each row into *tiles* of 256 hashes.
 
 use std::fmt;
 

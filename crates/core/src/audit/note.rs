@@ -1,13 +1,16 @@
-//! Signed notes (C2SP `signed-note`): a text, an empty line, and a line for each signature.
+//! Signed notes: the text format in which audit checkpoints are signed, from the C2SP `signed-note` specification.
+//!
+//! The layout of a note:
 //!
 //! ```text
-//!   TEXT, of lines
+//!   TEXT                                  the signed lines
 //!   (an empty line)
-//!   — NAME BASE64(key id 4 ‖ signature)          one line or more
+//!   — NAME BASE64(key id ‖ signature)     one line per signature, at least one
 //! ```
 //!
-//! A parsed note serialises to the same bytes. Signatures are not verified here: see [`super::keys::TrustedKeys`].
-//! Signatures of unknown keys are preserved, because another reader may know the cosigner.
+//! `NAME` and the four-byte key id identify the signer's key. Signatures are not verified here: see
+//! [`super::keys::TrustedKeys`]. A parsed note serialises to the same bytes. Signatures by unknown keys are preserved,
+//! because another reader may know the signer.
 
 use std::fmt;
 

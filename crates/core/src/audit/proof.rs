@@ -1,9 +1,12 @@
-//! Inclusion proofs (an event is in a log) and consistency proofs (a log was only appended to).
+//! Merkle proofs for the audit log: that an event is in the log (inclusion), or that the log was only appended to
+//! (consistency).
 //!
-//! The paths follow RFC 9162 §2.1.3 and §2.1.4. They are built from the stored rows of hashes (every eighth level of
-//! the Merkle tree), and verified with only the path and the tree heads. A proof reads at most two tiles (of 256
-//! hashes) of each row, and no hash twice. Verification treats a path as untrusted input: it accepts only a correct
-//! path, and takes no more steps than the path has hashes.
+//! A proof is a list of hashes, called a path (RFC 9162 §2.1.3 and §2.1.4). It is built from the stored levels of the
+//! tree: every eighth level is stored, in *tiles* of 256 hashes. Building a proof reads at most two tiles per stored
+//! level, and no hash twice.
+//!
+//! Verification needs no stored hashes, only the path and the size and root of each tree. It treats the path as
+//! untrusted input: it accepts only a correct path, and takes no more steps than the path has hashes.
 
 use super::merkle::{
     LeafIndex, LogFull, TILE_HEIGHT, TREE_SIZE_MAX, TileCoordinate, TreeHead, TreeSize, empty_root, node_hash,

@@ -1,15 +1,18 @@
-//! Keyed content-defined chunking.
+//! Splits a blob into chunks, at boundaries that depend on its content and on a secret key.
 //!
-//! This is `FastCDC` (Xia et al., USENIX ATC 2016 and IEEE TPDS 2020): a gear hash rolls over the bytes, chunks have a
-//! minimum and a maximum length, and boundaries are less likely before the target length than after it. Unlike the
-//! published algorithm, it is keyed: all 256 words of the gear table, and the mixing applied before the hash is tested,
-//! are derived from a 256-bit secret of the source. Chunk lengths are also encrypted. The key alone is not enough,
-//! because attacks have recovered secret gear tables from visible chunk lengths.
-//! `docs/design/decisions/encryption.md#keyed-chunking` explains why this is a custom implementation.
+//! The algorithm is `FastCDC` (Xia et al., USENIX ATC 2016 and IEEE TPDS 2020). A rolling hash maps each byte through a
+//! table of 256 words, the *gear table*. A chunk ends where that hash passes a test. The probability that a chunk ends
+//! at a given byte depends on its length so far:
 //!
 //! ```text
-//!   ├── minimum: skipped ──┼── 2^-18 a byte ──┼ target length ┼── 2^-14 a byte ──┤ maximum
+//!   length        0 ─────── minimum ─────── target ─────── maximum (always ends)
+//!   probability      never           2^-18          2^-14
 //! ```
+//!
+//! Chunk lengths can identify a known file, so this version differs from the published one in using a key. The gear
+//! table is derived from a 256-bit secret of the source. So is a mixing step that is applied to the hash before the
+//! test. Chunk lengths are also stored encrypted, because attacks have recovered secret gear tables from visible
+//! lengths. `docs/design/decisions/encryption.md#keyed-chunking` explains why this is a custom implementation.
 
 use zeroize::Zeroize;
 

@@ -1,14 +1,16 @@
-//! One time request and its response.
+//! Derives a range for the true time from one time request to a cluster member.
+//!
+//! The request and its response yield the four timestamps of NTP (RFC 5905, section 8):
 //!
 //! ```text
-//!   member     received ──► replied
-//!               ▲              │
-//!   machine   asked            └──► heard
+//!   member's clock           received ──► replied
+//!                             ▲              │
+//!   requester's clock       asked            └──► heard
 //! ```
 //!
-//! The true time at `heard` is no earlier than `replied`, and no later than `received` plus the round-trip time. These
-//! are the four timestamps of NTP (RFC 5905, section 8), kept as an interval instead of an offset and a delay. The
-//! interval contains the true time however asymmetric the two network paths are.
+//! When the response arrives, the true time is no earlier than `replied`. It is no later than `received` plus the
+//! round-trip time (`heard - asked`). NTP computes an offset and a delay, but this module keeps the interval. The
+//! interval contains the true time even if the request and the response have very different network delays.
 
 use std::time::Duration;
 

@@ -1,10 +1,14 @@
-//! Combines the members' time responses into an estimate.
+//! Combines the members' responses to time requests into an estimate of the true time.
 //!
-//! The last few responses of each member are kept, and the one that currently gives the narrowest interval is used.
-//! That is the fastest response, until its interval has widened too much with age (the clock filter of RFC 5905,
-//! section 10). A suspend or clock jump on this machine discards all earlier responses. So does a response that
-//! contradicts an earlier one from the same member, because either that member's clock was set, or this machine was
-//! paused without noticing.
+//! Each response gives an interval for the true time. A faster response gives a narrower interval, and every interval
+//! widens with age. The last few responses of each member are kept, and the one whose interval is now the narrowest is
+//! used. This is the clock filter of RFC 5905, section 10.
+//!
+//! All earlier responses are discarded in two cases:
+//!
+//! - This machine was suspended, or its clock jumped.
+//! - A response contradicts an earlier one from the same member. Either that member's clock was set, or this machine
+//!   was paused without noticing.
 
 use std::collections::VecDeque;
 use std::fmt;

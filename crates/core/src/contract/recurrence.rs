@@ -1,10 +1,14 @@
-//! The slots (scheduled times) of a schedule: finds the latest and the next, and counts those between two times.
+//! Computes a schedule's *slots*, the times at which a backup is due: the latest, the next, and the number in a range.
 //!
-//! Each slot starts a schedule period, which is numbered by the slot's minute since the Unix epoch. A source's period
-//! numbers therefore stay comparable when its policy changes. If a clock change skips a scheduled local time, the slot
-//! moves to the end of that gap and merges with any other slots there. A local time that occurs twice is a slot only
-//! the first time. No computation iterates over the whole elapsed time, so a clock that is years ahead costs no more
-//! than a correct one.
+//! A *schedule period* lasts from one slot to the next. Its number is its start time in minutes since the Unix epoch,
+//! so a source's period numbers stay comparable when its policy changes.
+//!
+//! A change of UTC offset, as for daylight saving time, can skip or repeat a scheduled local time:
+//!
+//! - A skipped slot moves to the end of the skipped interval, and merges with any other slots there.
+//! - A repeated local time is a slot only the first time.
+//!
+//! No computation iterates over the whole elapsed time, so a clock that is years ahead adds no cost.
 
 use std::fmt;
 

@@ -1,8 +1,8 @@
-//! Retention rules for tags.
+//! Retention rules that keep the snapshots with a given tag for a number of days.
 //!
-//! A rule is stored in [`BackupPolicy::tags`] as `keep TAG DAYSd`, because adding a field to the policy would break
-//! callers' struct literals. No tag contains a space, so a rule can't be mistaken for a tag, and a release without
-//! these rules rejects the policy.
+//! A rule is stored among the tags in [`BackupPolicy::tags`], as a string such as `keep audit 30d`. A separate field
+//! would break callers' struct literals. Real tags contain no spaces, so a rule can't be mistaken for a tag. For the
+//! same reason, a release that predates these rules rejects a policy that has one.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,10 @@
 //! A validated backup policy with its time zones resolved.
 //!
-//! Only [`BackupPolicy::validate`] creates a [`ValidatedPolicy`], so code that holds one need not validate again. The
-//! validated form is only a cache: the coordinator's catalog stores the policy as written, and members with different
-//! time zone data can derive slightly different run times from the same policy. Such a difference can only make a run
-//! early or late, because the catalog records each run's schedule period by number.
+//! Only [`BackupPolicy::validate`] creates a [`ValidatedPolicy`], so code that holds one need not validate again.
+//!
+//! The validated form is only a cache: the coordinator stores the policy as written. Members with different time zone
+//! data can therefore derive slightly different run times from the same policy. At worst, that makes a run early or
+//! late, because the coordinator records by number which period of the schedule each run belongs to.
 
 use super::recurrence::{Recurrence, wall_seconds};
 use super::run_windows::RunWindows;

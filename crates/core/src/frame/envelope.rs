@@ -1,12 +1,15 @@
-//! Compresses frames and all other data that is compressed before encryption.
+//! Compresses data before it is encrypted. This applies to a pack's frames (groups of objects) and to other data alike.
+//!
+//! The result is an *envelope*, whose first byte selects one of two layouts:
 //!
 //! ```text
-//!   envelope = 0  bytes                          stored: compression would not have made it smaller
-//!            | 1  varint(plain length)  zstd frame (no checksum, no content size)
+//!   first byte   remaining bytes
+//!   0            the data unchanged, because compression would not have made it smaller
+//!   1            varint(uncompressed length), then zstd data without zstd's checksum and content size fields
 //! ```
 //!
-//! A reader authenticates the data first, so the declared plain length can't have been tampered with. The reader still
-//! allocates no more than the caller's limit, and the frame must decompress to exactly the declared length.
+//! A reader authenticates the envelope first, so the declared length can't have been tampered with. The reader still
+//! allocates no more than the caller's limit, and the data must decompress to exactly the declared length.
 
 use std::io;
 

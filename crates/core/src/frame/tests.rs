@@ -49,7 +49,7 @@ proptest! {
     #[test]
     fn random_envelopes_are_errors_unless_they_are_stored_frames(bytes in prop::collection::vec(any::<u8>(), 0..200), flag in 0..3_u8) {
         let opened = Decompressor::new().unwrap().frame(&[&[flag], bytes.as_slice()].concat());
-        let expected = Frame::parse(bytes.clone()).ok().filter(|_| flag == envelope::STORED);
+        let expected = Frame::parse(bytes.clone()).ok().filter(|_| flag == STORED);
         prop_assert_eq!(opened.ok().map(|frame| frame.plain_len()), expected.map(|_| bytes.len()));
     }
 }

@@ -1,13 +1,17 @@
 //! Normalises key values, so that a reference can be compared with its target even if their column types differ.
 //!
-//! `5`, `'5'` and `5.0` are the same key, and so are a UUID and its text. The values of several columns form a tuple. A
-//! tuple keeps enough information to be converted back into cells of the target. Differences that the engine ignores in
-//! comparisons, such as letter case, do not affect the tuple's digest.
+//! `5`, `'5'` and `5.0` are the same key, and so are a UUID and its text. The normalised values of a key's columns form
+//! a *tuple*. A tuple keeps enough information to be converted back into values of the target's columns. Its digest
+//! ignores the differences that the database ignores in comparisons, such as letter case.
+//! Each value in a tuple is encoded as a tag byte and a payload:
 //!
 //! ```text
-//! 01 i64                     an integer            02 16 bytes           a UUID
-//! 03 varint(length) bytes    text                  04 varint(length) bytes   case-insensitive text
-//! 05 varint(length) bytes    bytes
+//! tag   payload                 type
+//! 01    i64                     integer
+//! 02    16 bytes                UUID
+//! 03    varint(length) bytes    text
+//! 04    varint(length) bytes    case-insensitive text
+//! 05    varint(length) bytes    bytes
 //! ```
 
 use std::hash::Hasher;
@@ -225,7 +229,7 @@ pub fn tuple_text(tuple: &[u8]) -> String {
     texts.collect::<Vec<_>>().join(",")
 }
 
-/// The SipHash key under which one reference check hashes tuples of column values. The key should be random, because
+/// The `SipHash` key under which one reference check hashes tuples of column values. The key should be random, because
 /// anyone who knows it can construct collisions.
 #[derive(Clone, Copy, Debug)]
 pub struct TupleKey(pub [u8; 16]);

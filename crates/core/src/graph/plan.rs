@@ -1,14 +1,16 @@
-//! The plan for extracting references from records. It is built once for all classes and used for every record.
+//! The plan for extracting references from records. It is built once for all classes, so that each record is cheap to
+//! process. The plan holds no records.
 //!
-//! The plan stores the result of a [`GraphBuilder`](super::GraphBuilder) in the form that is cheapest per record: each
-//! relevant column of a class has a *slot*, an index into a vector of one record's cells, and references are read from
-//! the slots. The plan holds no records.
+//! A [`GraphBuilder`](super::GraphBuilder) determines which columns of each class are relevant. `ClassPlan::cells`
+//! extracts those columns from a record into a vector. A column's index in that vector is its *slot*.
 //!
-//! ```text
-//!  record ── cells() ──► slots ──┬─ references ──► target: a set · missing class · incomplete · empty
-//!                                ├─ sets ────────► values that can be referred to: the key or other unique columns
-//!                                └─ edges, ends ─► values that identify an edge or an end
-//! ```
+//! The plan of a class lists the slots to read for each of these purposes:
+//!
+//! - References from the record. Each yields a target, unless it is empty or incomplete, or its target class is
+//!   missing.
+//! - Target sets: the key or other unique columns, by which other records refer to this one.
+//! - Edges: the values that identify a record that links other records.
+//! - Ends: the values that identify a record that is an endpoint of another, such as one end of a cable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,12 @@
-//! Rules that describe a product's references, in addition to those that the source declares.
+//! The `[references]` section of a profile: rules for references between records that the database does not declare.
 //!
-//! This module only defines the `[references]` section of a profile. It resolves no names and reads no records. Omitted
-//! fields default to empty, and unknown fields are rejected.
+//! This module only defines the section's types. It resolves no names and reads no records. Omitted fields default to
+//! empty, and unknown fields are rejected. The example below has three kinds of reference:
+//!
+//! - A *generic* reference is a pair of columns: the target's type and the target's id. The application lists the
+//!   possible types in a table, its *type registry*.
+//! - An *embedded* reference is stored inside a JSON document or an array.
+//! - A *conventional* reference is implied only by the name of its column.
 //!
 //! ```toml
 //! [references.types]                                # the registry: records that name the types of generic references
@@ -38,8 +43,8 @@
 //! none = "0"
 //! ```
 //!
-//! Classes are named as on the command line: the schema may be omitted if the rest is unique. A `class` may be a
-//! pattern in which `*` matches any text.
+//! Classes are named as on the command line: the SQL schema may be omitted if the rest of the name is unique. A `class`
+//! may be a pattern in which `*` matches any text.
 
 use std::collections::BTreeMap;
 

@@ -1,10 +1,13 @@
-//! Chooses the base of the next manifest: the earlier manifest against which its body is delta-compressed. The goal is
-//! a manifest whose size is proportional to the change, and which depends on few other manifests.
+//! Chooses the *base* of the next manifest: the earlier manifest against which its body is compressed as a delta.
 //!
-//! The writer keeps a stack of possible bases. The bottom entry is a self-contained manifest, and each other entry is a
-//! delta against the entry below. A new body is compressed against the top entry, and is pushed only if the resulting
-//! delta is not small. When the stack is full, a backup that has changes replaces the upper entries with one delta that
-//! covers them all.
+//! A manifest's size should be proportional to what changed, and reading it should need few other manifests. The writer
+//! therefore keeps a bounded stack of possible bases:
+//!
+//! - The bottom entry is a self-contained manifest. Each other entry is a delta against the entry below.
+//! - A new body is compressed against the top entry. The new manifest is pushed onto the stack, unless its delta is
+//!   small enough for the next manifest to repeat those changes.
+//! - When the stack is full, a backup with changes compresses its body against a lower entry instead. That one delta
+//!   replaces all the entries above its base.
 
 use super::ManifestError;
 use super::delta::{BASES_MAX, compress, decompress};

@@ -1,9 +1,12 @@
-//! The encoding of delta manifests (version 2): the head's reference to the earlier manifests that it depends on (its
-//! bases), and the body's compression.
+//! Encodes delta manifests (format version 2), which save space by compressing their body against an earlier body.
+//!
+//! The earlier manifests that a delta depends on are its *bases*. The body is compressed against the last base. In the
+//! head, a summary of the classes and a list of the bases replace the class list. The layouts, with sizes in bytes:
 //!
 //! ```text
-//!   in place of the class list   varint(classes)  tags (2)  class set (16)  varint(n)  n × varint(sequence)  base hash (32)
-//!   body                         varint(plain length)  zstd frame whose prefix is the base's JSON
+//!   summary = varint(class count)  union of the classes' tags (2)  digest of the class ids (16)
+//!   bases   = varint(n)  n × varint(sequence number)  hash of the last base's head (32)
+//!   body    = varint(uncompressed length)  zstd frame, with the last base's JSON as its prefix dictionary
 //! ```
 
 use std::collections::BTreeSet;

@@ -1,21 +1,25 @@
-//! The plaintext head of a manifest.
+//! The head of a manifest: the part that can be read without a key.
+//!
+//! The fields are stored in this order, first the left table and then the right:
 //!
 //! ```text
-//!   version        2   1 or 2                    sequence         8   from 1
-//!   compatible     4   none yet                  previous        32   hash of previous head; zeros at 1
-//!   read-only      4   none yet                  snapshot id     16
-//!   incompatible   4   bit 0: FIPS suite         snapshot root   32
-//!   home domain   16                             flags            1   bit 0 complete · bit 1 list of packs
-//!   source id     16                                                  restarts · bit 2 interval follows
-//!   environment   32                             started          8   µs since 1970, UTC, signed
-//!   places        32                             finished         8
-//!   wrap kind      1   of the body's data key    interval      0/16   lo, hi
-//!   epoch          4                             totals              varint: records, plaintext bytes
-//!   key id         8                             classes             varint count, then each:
-//!   wrapped key   80 or 113                                            class id 16, tags 2, class root 32
-//!   signer         8   key id                    packs added         varint count, then each:
-//!   body hash     32                                                   pack id 16, varint size, root 32
-//!   body length    8                             packs dropped       varint count, then each: pack id 16
+//!   field       bytes  content                        field        bytes  content
+//!   version         2  1 or 2                         sequence         8  manifest number, from 1
+//!   compatible      4  feature flags; none yet        previous        32  previous head's hash; zeros in the first
+//!   read-only       4  feature flags; none yet        snapshot id     16
+//!   incompatible    4  flag bit 0: FIPS cipher suite  snapshot root   32
+//!   home domain    16                                 flags            1  bit 0: the snapshot is complete
+//!   source id      16                                                     bit 1: "packs added" lists all its packs
+//!   environment    32  hash of its name                                   bit 2: "interval" is present
+//!   places         32  hash of the allowed locations  started          8  µs since 1970 UTC, as an i64
+//!   wrap kind       1  how the body's key is wrapped  finished         8  as "started"
+//!   epoch           4  epoch of the wrapping key      interval      0/16  earliest and latest possible snapshot time
+//!   key id          8  id of the wrapping key         totals              two varints: records, plaintext bytes
+//!   wrapped key    80  the body's key, encrypted;     classes             varint count, then for each class:
+//!                      113 bytes in the FIPS suite                          id (16), tags (2), root (32)
+//!   signer          8  id of the signing key          packs added         varint count, then for each pack:
+//!   body hash      32                                                       id (16), varint size, root (32)
+//!   body length     8                                 packs dropped       varint count, then each pack's id (16)
 //! ```
 //!
 //! Numbers are big-endian unless they are varints. Classes and packs are sorted by id, so a head has exactly one

@@ -63,7 +63,10 @@ pub struct SealedManifest {
     pub opening_key: OpeningKey,
 }
 
-/// The root of a snapshot: keyed hash over its classes, ascending by id, and its blobs, ascending by role and id.
+/// Computes the root of a snapshot: a keyed hash over its classes and blobs.
+///
+/// Classes are sorted by id, and blobs by role and then id. The hash has this input, where sizes are in bytes and `*`
+/// marks a repeated group:
 ///
 /// ```text
 ///   varint(classes)  ( class id (16)  class root (32) )*  varint(blobs)  ( varint(length) role  blob id (32) )*

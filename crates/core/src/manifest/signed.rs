@@ -1,7 +1,8 @@
-//! A signed head on its own: the bytes of a manifest before its body.
+//! A manifest without its body: just the head and the signature.
 //!
 //! The coordinator's catalog uses this to verify a head whose body is stored elsewhere. The signature covers the same
-//! bytes as in the file, so a separate head needs no second signature. The body remains bound by its hash in the head.
+//! bytes as in the full manifest file, so no second signature is needed. It still authenticates the body, because the
+//! head contains the body's hash.
 
 use super::head::ManifestHead;
 use super::{MAGIC, ManifestError};

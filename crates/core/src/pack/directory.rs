@@ -1,18 +1,21 @@
-//! The directory of a pack: the index of its frames and objects, which is stored encrypted in the pack's footer.
+//! The directory of a pack: the index by which a reader finds an object, and the frame (group of objects) that holds
+//! it.
+//!
+//! The directory is compressed, encrypted and stored in the pack's footer. It has these fields, in order:
 //!
 //! ```text
-//!   footer     = envelope of:
-//!     varint(frames)
-//!     varint(encrypted length)*    a column over the frames
-//!     varint(plain length)*
-//!     varint(objects)*
-//!     kind (1)*                    a column over the objects
-//!     hint (6)*
+//!   field              encoding   occurs
+//!   frame count        varint     once
+//!   encrypted length   varint     once per frame
+//!   plaintext length   varint     once per frame
+//!   object count       varint     once per frame
+//!   object kind        1 byte     once per object
+//!   hint (id prefix)   6 bytes    once per object
 //! ```
 //!
-//! The layout is columnar, so that the kinds compress to almost nothing and an object costs little more than its hint
-//! (the first six bytes of its id). Frame lengths are stored only here, so without the key only the padded file size is
-//! visible. Readers validate the directory: the frames must exactly fill the space between header and footer.
+//! All values of one field are stored together. The kinds therefore compress to almost nothing, and an object costs
+//! little more than its hint. Frame lengths are stored only here, so without the key only the padded file size is
+//! visible. Readers check that the listed frames exactly fill the space between the pack's header and footer.
 
 use crate::codec::{Reader, put_varint};
 use crate::frame::{CompressedFrame, ObjectKind};

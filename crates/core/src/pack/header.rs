@@ -1,25 +1,29 @@
-//! The plaintext header of a pack.
+//! The plaintext header of a pack, which identifies the pack and carries the key to its contents.
+//!
+//! A pack is encrypted under its own *data key*. The header stores that key *wrapped*: encrypted under an epoch's key
+//! or the host key. These are the header's fields, with big-endian numbers:
 //!
 //! ```text
+//!   field      bytes   content
 //!   magic          8   53 52 50 41 43 4b 0d 0a  "SRPACK\r\n"
 //!   version        2   1
 //!   compatible     4   flags that any reader may ignore; none yet
 //!   read-only      4   flags that a reader may ignore, but a writer must not; none yet
-//!   incompatible   4   bit 0: FIPS suite
+//!   incompatible   4   flags that every reader must understand; bit 0: FIPS cipher suite
 //!   pack id       16
 //!   source id     16
 //!   home domain   16
-//!   environment   32   hash of its name
-//!   places        32   hash of the text that names the allowed locations
-//!   wrap kind      1   1 HPKE to an epoch, 2 host key
-//!   epoch          4   0 under a host key
-//!   key id         8
-//!   wrapped key   80 in the BLAKE3 suite, 113 in the FIPS suite
+//!   environment   32   hash of the environment's name
+//!   places        32   hash of the text that names the allowed storage locations
+//!   wrap kind      1   1 = wrapped with HPKE to an epoch's public key, 2 = wrapped under the host key
+//!   epoch          4   the number of that epoch; 0 for the host key
+//!   key id         8   id of the wrapping key
+//!   wrapped key   80   the wrapped data key; 80 bytes in the BLAKE3 suite, 113 in the FIPS suite
 //! ```
 //!
-//! All numbers are big-endian. Everything before the wrapped key is used as associated data when that key is wrapped,
-//! so changing the header makes the data key impossible to unwrap. The pack id, scope and cipher suite are also in the
-//! associated data of every encrypted part of the pack.
+//! Wrapping the data key authenticates all preceding fields as associated data. If any of them is changed, the key
+//! can't be unwrapped. Every encrypted part of the pack also has the pack id, cipher suite, home domain, environment
+//! and allowed locations in its associated data.
 
 use crate::codec::Reader;
 use crate::digest::CipherSuite;

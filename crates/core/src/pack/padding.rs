@@ -1,9 +1,11 @@
 //! The sizes that packs are padded to, so that a pack's size reveals little about its content.
 //!
-//! Packs of 256 KiB or more use Padmé (Nikitin et al., "Reducing Metadata Leakage from Encrypted Files and
-//! Communication with PURBs", 2019), which costs at most 3.2 % in that range. Smaller packs use eight geometric steps
-//! per power of two, 2^(e + k/8) rounded up, which cost at most 9.1 %. `docs/design/decisions/encryption.md#padding`
-//! has the reasons.
+//! - A pack of 256 KiB or more is padded with the Padmé scheme, which adds at most 3.2 % at these sizes. See Nikitin et
+//!   al., "Reducing Metadata Leakage from Encrypted Files and Communication with PURBs", 2019.
+//! - A smaller pack is padded to the next size of the form 2^(n/8), rounded up, for an integer n. That gives eight
+//!   sizes per power of two, and adds at most 9.1 %.
+//!
+//! `docs/design/decisions/encryption.md#padding` has the reasons.
 
 /// The smallest pack size that is padded with the Padmé scheme. Smaller packs use `STEPS`.
 const PADME_FROM: u64 = 256 * 1024;

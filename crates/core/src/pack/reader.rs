@@ -1,10 +1,10 @@
-//! Reads a pack from byte ranges that the caller supplies.
+//! Reads a pack from byte ranges that the caller supplies. The steps are:
 //!
-//! ```text
-//!   first bytes ──PackHeader::parse──► header ──open(keys)──► PackReader
-//!   last bytes  ──trailer──► Trailer ──(bytes of the footer)──directory──► Directory
-//!   bytes of a frame ──open_frame──► Frame
-//! ```
+//! 1. `PackHeader::parse` reads the header from the pack's first bytes.
+//! 2. `open` decrypts the pack's key, which is stored in the header, and returns a `PackReader`.
+//! 3. `trailer` decodes the pack's last bytes into a `Trailer`, which locates the footer.
+//! 4. `directory` decodes the footer into a `Directory`, which locates the frames (groups of stored objects).
+//! 5. `open_frame` decrypts the bytes of one frame into a `Frame`.
 
 use crate::codec::Reader;
 use crate::digest::CipherSuite;

@@ -1,11 +1,9 @@
 //! Writes a pack from start to end.
 //!
-//! ```text
-//!   begin ──► append* ──► finish        each call appends bytes for the caller to store
-//! ```
+//! Call `begin` once, `append` any number of times, and then `finish`. Each call outputs bytes for the caller to store.
 //!
-//! `begin` generates the data key and `finish` drops it; callers can't supply their own key. If the output is lost, the
-//! writer is dropped with it, so the same key and nonce never encrypt a second plaintext.
+//! The same key and nonce must never encrypt two plaintexts. Callers therefore can't supply the pack's encryption key:
+//! `begin` generates it and `finish` drops it. If the output is lost, the writer and its key are dropped too.
 
 use zeroize::Zeroizing;
 

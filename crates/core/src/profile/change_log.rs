@@ -94,7 +94,7 @@ pub struct LastModified {
     /// The field with the time of the last edit. If a record changed but this field did not, the change bypassed the
     /// application.
     pub at: String,
-    /// The field that counts the record's edits. The count shows whether other edits preceded the last one.
+    /// The field that counts the record's edits. It shows whether a record was edited more than once between snapshots.
     #[serde(default)]
     pub count: Option<String>,
 }

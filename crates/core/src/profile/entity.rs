@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct EntityRule {
     /// The user-facing name of this kind of entity.
     pub label: String,
-    /// The class of the entities' root records, or a pattern of classes.
+    /// The class that holds each entity's main record, or a pattern that matches the names of such classes.
     pub class: String,
     /// The field that holds the entity's name.
     pub name: String,

@@ -37,12 +37,13 @@ pub struct ClassFacts {
 }
 
 impl Profile {
-    /// Returns the effective settings of a class.
+    /// Returns the settings of a class, combined from all of the profile's rules that match it.
     ///
-    /// A name or pattern with a dot is matched against the full class name, and any other against the name without its
-    /// schema. Each setting is taken from the most specific matching rule that sets it. Personal and secret columns are
-    /// merged from all matching rules. The class that holds a system-versioned table's row history is masked and
-    /// excluded like the table itself.
+    /// - If a rule's name or pattern contains a dot, it is matched against the full class name. Otherwise it is matched
+    ///   against the class name without the SQL schema.
+    /// - Each setting comes from the most specific matching rule that sets it.
+    /// - The lists of personal and secret columns are merged from all matching rules.
+    /// - A system-versioned table's row history is a separate class. It is masked and excluded like the table itself.
     pub fn facts(&self, class: &str) -> ClassFacts {
         let Some(table) = ClassFacts::versioned_class(class) else { return self.merge_rules(class) };
         let table = self.merge_rules(&table);

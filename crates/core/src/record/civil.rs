@@ -1,9 +1,11 @@
-//! Dates and timestamps in ISO form, as PostgreSQL writes them with `DateStyle = 'ISO, YMD'` in UTC.
+//! Converts dates and timestamps between ISO text and integers, without loss.
 //!
-//! This module converts exactly between that text and days or microseconds since 2000-01-01, PostgreSQL's own epoch, so
-//! that every value in the engine's range fits in 64 bits. Each parser accepts only what the matching formatter writes.
-//! Rejected values are kept as text, so the round trip never changes a value. The calendar arithmetic follows Howard
-//! Hinnant, "chrono-Compatible Low-Level Date Algorithms".
+//! The text is what PostgreSQL writes with `DateStyle = 'ISO, YMD'` in UTC. The integers count days or microseconds
+//! since 2000-01-01. PostgreSQL counts from the same date, so every value in its range fits in 64 bits.
+//!
+//! Each parser accepts only what the matching formatter writes. A rejected value is stored as text instead, so a round
+//! trip never changes a value. The calendar arithmetic follows Howard Hinnant, "chrono-Compatible Low-Level Date
+//! Algorithms".
 
 const DAYS_1970_TO_2000: i64 = 10_957;
 const MICROS_PER_DAY: i64 = 86_400_000_000;

@@ -1,16 +1,20 @@
-//! Keys: the order of records within a class.
+//! Encodes record keys, so that comparing their bytes gives the order of records within a class.
 //!
-//! A key is the concatenation of its columns' values, each in a self-delimiting, order-preserving encoding: numbers
-//! sort by value, and everything else by bytes. The order never depends on a collation. Each component starts with a
-//! type tag, so that values of mixed types are ordered too.
+//! Numbers sort by value, and everything else by bytes. The order never depends on a collation.
+//!
+//! A key concatenates one self-delimiting component per key column. Each component is a type tag followed by the
+//! encoded value, so that values of different types are ordered too. The tags (in hexadecimal) and encodings are:
 //!
 //! ```text
-//! 05                       NULL
-//! 10 i64 + 2^63            integer               18 f64 bits, ordered     double
-//! 20 16 bytes              UUID                  28 i64 + 2^63            timestamp     29 i32 + 2^31   date
-//! 30 escaped 00 00         text                  31 escaped 00 00         bytes         32 escaped 00 00  text of a typed column
-//! escaped: each 00 is written 00 FF
+//! tag  type      encoding                       tag  type        encoding
+//! 05   NULL      no bytes                       28   timestamp   i64 + 2^63
+//! 10   integer   i64 + 2^63                     29   date        i32 + 2^31
+//! 18   double    f64 bits, made sortable        30   text        escaped, then 00 00
+//! 20   UUID      16 bytes                       31   bytes       escaped, then 00 00
 //! ```
+//!
+//! Escaping writes each byte `00` as `00 FF`. Tag `32` marks a value of a typed column that had to be kept as text. It
+//! is encoded like other text.
 
 use std::ops::Deref;
 

@@ -165,9 +165,11 @@ impl ClassSchema {
 
     /// Gives each column of this newly read schema the id that the column has in the `earlier` schema.
     ///
-    /// Columns are matched by name if the codec is unchanged. Renamed columns are matched by the source's own column
-    /// number. New columns get ids that were never used before. The columns are then sorted by id, and the key and
-    /// references are updated.
+    /// - A column keeps its id if its name and its codec (value encoding) are unchanged.
+    /// - A renamed column is recognised by the source database's own column number.
+    /// - A new column gets an id that was never used before.
+    ///
+    /// The columns are then sorted by id, and the schema's key and references are updated to use these ids.
     pub fn adopt_ids(&mut self, earlier: &Self) {
         let mut next = earlier.next_column_id();
         let mut taken = BTreeSet::new();

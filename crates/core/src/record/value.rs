@@ -1,8 +1,10 @@
 //! Codecs: how a column's values are encoded in records.
 //!
-//! A codec converts the source's canonical text to typed bytes if they are smaller and convert back to exactly the same
-//! text. Any other value is kept as text. The codec belongs to the schema, not to the value, except for engines such as
-//! SQLite, in which each value carries its own type.
+//! A codec converts a value from the source's canonical text to a binary form. The binary form is used only if it is
+//! smaller and converts back to exactly the same text. Otherwise the value is kept as text.
+//!
+//! The schema names one codec per column, so values don't store their type. The exception is engines such as SQLite, in
+//! which each value has its own type.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,13 +1,14 @@
-//! The order in which ready sources start when there are more than the concurrency limits allow.
+//! The order in which ready sources start when the concurrency limits don't allow all of them to run.
 //!
-//! 1. Sources that have not started a run for their RPO plus [`STARVING_MS`], the longest-waiting first. This prevents
-//!    starvation, however overdue other sources are.
-//! 2. Manual runs.
-//! 3. The most overdue relative to the RPO; then the highest priority, the longest time without a start, and the lowest
-//!    id.
+//! 1. Starving sources come first, the longest-waiting first. A source is starving if the time since its last run
+//!    started exceeds its RPO plus [`STARVING_MS`]. So every source eventually runs, however overdue the others are.
+//! 2. Manual runs come next.
+//! 3. The rest are ordered by overdue time divided by RPO, the largest first. Ties go to the highest priority, then to
+//!    the longest time since a run started, then to the lowest source id.
 //!
-//! Here, overdue time counts from the start of the last run if that is later than the last snapshot. Otherwise a source
-//! that always fails would always be the most overdue, and would be tried before all those that could succeed.
+//! For this ranking, a source becomes overdue one RPO after its last snapshot or the start of its last run, whichever
+//! is later. If only snapshots counted, a source that always fails would always be the most overdue. It would then be
+//! tried before all the sources that could succeed.
 
 use std::cmp::{Ordering, Reverse};
 

@@ -1,12 +1,14 @@
-//! Authenticated encryption under a data key: AES-256-GCM.
+//! Authenticated encryption with AES-256-GCM under a *data key*, such as the key of one pack.
 //!
-//! The messages encrypted under one key, such as a pack's frames, are numbered *parts*. BLAKE3 suite: the nonce is the
-//! 12-byte big-endian part number, and is not stored. FIPS suite: the cryptographic module generates the nonce, which
-//! is stored before the ciphertext. In both suites, the part number is also in the associated data.
+//! Each message that is encrypted under a key is called a *part*, and has a number. That number is always included in
+//! the associated data. The nonce depends on the cipher suite:
 //!
-//! Invariant: a data key is generated inside a pack writer, which numbers its parts and is consumed when the pack ends.
-//! Writers and unwrapping return only an [`OpeningKey`], which no writer accepts. So a key never encrypts two
-//! plaintexts under one nonce.
+//! - In the BLAKE3 suite, the nonce is the part number as 12 big-endian bytes. It is not stored.
+//! - In the FIPS suite, the cryptographic library generates the nonce. It is stored before the ciphertext.
+//!
+//! A key must never encrypt two plaintexts under one nonce. To ensure this, a pack writer generates its own data key,
+//! numbers the parts itself, and is consumed when the pack ends. Other code gets the key only as an [`OpeningKey`],
+//! either from the writer or by unwrapping it. That type can only decrypt, and no writer accepts it.
 
 use aws_lc_rs::aead::{self, AES_256_GCM, LessSafeKey, NONCE_LEN, Nonce, RandomizedNonceKey, UnboundKey};
 use zeroize::{Zeroize, ZeroizeOnDrop};

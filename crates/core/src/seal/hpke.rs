@@ -1,13 +1,15 @@
-//! HPKE (RFC 9180) in base mode, with one message per context.
+//! Encrypts a message to a public key with HPKE (RFC 9180), in base mode and with one message per HPKE context.
 //!
-//! The BLAKE3 suite uses DHKEM(X25519, HKDF-SHA256), and the FIPS suite uses DHKEM(P-256, HKDF-SHA256). Both use
-//! HKDF-SHA256 and AES-256-GCM. All primitives come from aws-lc, and this module only composes them as the RFC
-//! specifies. The ephemeral key is derived from injected randomness (RFC 9180 §7.1.3), so that simulations can be
-//! replayed. `docs/design/decisions/encryption.md#hpke` explains why no HPKE library is used.
+//! For key encapsulation, the BLAKE3 cipher suite uses DHKEM(X25519, HKDF-SHA256), and the FIPS suite uses DHKEM(P-256,
+//! HKDF-SHA256). Both use HKDF-SHA256 and AES-256-GCM. All primitives come from aws-lc, and this module only composes
+//! them as the RFC specifies. `docs/design/decisions/encryption.md#hpke` explains why no HPKE library is used.
 //!
-//! ```text
-//!   ikm (32 random bytes) ─DeriveKeyPair─► ephemeral pair ─DH─► shared secret ─KeySchedule─► key, nonce ─► AES-256-GCM
-//! ```
+//! Encryption has these steps:
+//!
+//! 1. `DeriveKeyPair` (RFC 9180 §7.1.3) derives an ephemeral key pair from 32 random bytes, called `ikm`. The caller
+//!    supplies the randomness, so that simulations can be replayed.
+//! 2. Diffie-Hellman between the ephemeral key and the recipient's public key gives a shared secret.
+//! 3. The RFC's `KeySchedule` derives the AES-256-GCM key and nonce from that secret.
 
 use aws_lc_rs::aead::{self, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::{agreement, hkdf, hmac};

@@ -1,4 +1,7 @@
-//! The key file format: a random 256-bit master key, unprotected or encrypted under a passphrase.
+//! The format of a key file, which stores a recovery key: a random 256-bit *master key*.
+//!
+//! The file is JSON. The example shows an unprotected master key. Below it are the two forms that `protection` can take
+//! when the key is encrypted under a passphrase:
 //!
 //! ```text
 //!   {"format": "strongroom key file", "version": 1, "profile": "blake3", "key_id": "…",
@@ -7,9 +10,9 @@
 //!              | {"kind": "pbkdf2-hmac-sha-256", "iterations": 600000, "salt": "…", "sealed": "…"}
 //! ```
 //!
-//! `sealed` is the master key, encrypted under the key derived from the passphrase. `check` is a hash over all other
-//! fields, so that a corrupt file and a wrong passphrase give different errors. `key_id` detects a third case: the file
-//! is intact, but holds a different key than the expected one.
+//! - `sealed` is the master key, encrypted under a key that is derived from the passphrase.
+//! - `check` is a hash over all other fields, so that a corrupt file and a wrong passphrase give different errors.
+//! - `key_id` identifies the master key. It detects a file that is intact but does not hold the expected key.
 
 use std::num::NonZeroU32;
 

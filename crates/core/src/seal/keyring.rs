@@ -1,13 +1,16 @@
-//! The keyring of a home domain: its epochs and the id keys of its sources, as one small document.
+//! The keyring: one small document with the keys that are needed to read a home domain's snapshots. It holds:
 //!
-//! The keyring is stored as `keys/<domain>.keyring` in every depot that holds the domain's packs, and is replaced
-//! atomically by a durable rename. Each epoch's private key is wrapped once per recovery jurisdiction (and for escrow).
-//! Each wrap is bound to the domain, epoch, public key and jurisdiction. Each source's id key is encrypted with HPKE to
-//! an epoch's public key, bound to the domain and source, so an agent needs only public keys to register a source.
-//! Public signing keys are not encrypted, so manifest heads can be verified without any secret.
+//! - Each epoch's key pair. The private key is wrapped once for each jurisdiction in which it must be recoverable, and
+//!   also for escrow. A wrap decrypts only for the domain, epoch, public key and jurisdiction that it was made for.
+//! - Each source's id key, encrypted with HPKE to an epoch's public key. An agent therefore needs only public keys to
+//!   register a source. The id key decrypts only for its own domain and source.
+//! - Each source's public signing keys. They are not encrypted, so manifest heads can be verified without any secret.
 //!
-//! Epochs and sources are never removed, because packs are immutable. Wraps are replaced only by a newer signed
-//! revision (`signed.rs`), and a revocation adds an epoch (`succession.rs`).
+//! Every depot that holds the domain's packs stores the keyring as `keys/<domain>.keyring`. The file is replaced
+//! atomically by a durable rename.
+//!
+//! Epochs and sources are never removed, because packs are immutable and still need their keys. Only a newer signed
+//! revision of the keyring can replace wraps (`signed.rs`). Revoking a recovery key adds an epoch (`succession.rs`).
 
 mod document;
 mod merge;

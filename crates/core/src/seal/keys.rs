@@ -1,7 +1,8 @@
-//! The keys that wrap data keys: the epoch keys of a home domain, and the key of one host.
+//! The keys that wrap (encrypt) data keys: the epoch keys of a home domain, and the host key.
 //!
-//! A data key is wrapped once, when its pack is started, and the header that carries the wrap never changes. The header
-//! also has the wrapping key's [`KeyId`] in plaintext, so that a reader can distinguish a wrong key from corruption.
+//! A *data key* encrypts one pack. It is wrapped once, when the pack is started, and is stored in the pack's header,
+//! which never changes. The header also has the wrapping key's [`KeyId`] in plaintext, so that a reader can distinguish
+//! a wrong key from corruption.
 
 use std::fmt;
 

@@ -1,9 +1,10 @@
 //! Encrypts a message to an epoch's public key, so that it can pass through hosts that must not read it.
 //!
-//! ```text
-//!   wrapped data key   80 or 113 bytes, by cipher suite
-//!   ciphertext         the compressed message under that key, with `context` as associated data
-//! ```
+//! The result has two consecutive parts:
+//!
+//! 1. A random *data key*, encrypted to the epoch's public key. This takes 80 or 113 bytes, depending on the cipher
+//!    suite.
+//! 2. The message, compressed and then encrypted under the data key. The caller's `context` is the associated data.
 
 use super::{Aead, EpochPublicKey, OpensDataKeys, Recipient, SealError, WrappedKey, new_data_key, wrapped_len};
 use crate::entropy::Entropy;

@@ -1,7 +1,9 @@
 //! Proof of possession: a signature by an epoch's own private key, which anyone with its public key can verify.
 //!
-//! Only one message is signed this way: the certificate of a domain's first authority. An X25519 key signs as the
-//! Ed25519 key with the same scalar. aws-lc can't do that, so this module uses `ed25519_dalek`.
+//! Only one message is signed this way: the certificate of a domain's first authority.
+//!
+//! In the BLAKE3 cipher suite, an epoch's key is an X25519 key, which is meant for key agreement. To sign, its secret
+//! scalar is used as an Ed25519 key. aws-lc can't do that, so this module uses `ed25519_dalek`.
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};

@@ -1,12 +1,16 @@
-//! Blocks: records stored in a columnar layout.
+//! Blocks: records stored column by column, because a column's values compress far better when they are adjacent.
 //!
-//! The values of a column compress far better when they are adjacent. A block is a pure transposition, so it decodes to
-//! exactly the original bytes of its records. Full leaves and the new records of deltas are stored as blocks.
+//! A block only rearranges its records, so it decodes to exactly their original bytes. Blocks store the records of a
+//! full leaf, and the records that a delta adds to a leaf.
+//!
+//! In the layout below, `*` means repetition and `[]` marks an optional field. A value's *kind* says how it is encoded.
 //!
 //! ```text
-//! block  = varint(records)  varint(columns)  column*
+//! block  = varint(record count)  varint(column count)  column*
 //! column = varint(column id − previous id)  flags  [presence bitmap]  [kinds, 2 bits each]  lengths  values
-//! flags  = 1 present in every record · 2 all kinds canonical · 4 one length for all
+//! flags  = 1: every record has a value in this column, so the presence bitmap is omitted
+//!          2: all values have the canonical encoding, so the kinds are omitted
+//!          4: all values have the same length, which is stored only once
 //! ```
 
 use std::ops::Range;

@@ -1,8 +1,10 @@
-//! Chooses borders: where one part (leaf or node) of a tree ends and the next begins.
+//! Splits a sorted sequence of items (records or child entries) into the leaves or inner nodes of a Merkle tree.
 //!
-//! For a target size T, a part holds between T/2 and 3T/2 items. Within that window, the part ends at the item with the
-//! smallest keyed hash. No border is forced by a size limit, so a change moves only nearby borders. If fewer than 3T/2
-//! items remain, they all form the last part, so an append changes only that part.
+//! Each leaf or node is a *part*, and ends at a *border*. For a target size T, a part holds between T/2 and 3T/2 items.
+//! Of the items at which the part could end, the one with the smallest keyed hash is chosen. Because a hash chooses
+//! every border, and none is forced at a fixed size, a change moves only nearby borders.
+//!
+//! If fewer than 3T/2 items remain, they all form the last part. Appending an item therefore changes only that part.
 
 use std::collections::VecDeque;
 

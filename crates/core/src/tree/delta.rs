@@ -1,19 +1,24 @@
-//! Delta forms of leaves: the changes since an earlier generation (version) of the leaf, called the *base*.
+//! Stores a leaf as a delta: the changes since an earlier generation (version) of the leaf, called the *base*.
 //!
-//! A change to the same columns of nearly every record is stored once, as a *sweep*. Any other changed record is stored
-//! as operations on its columns. Strings that differ only in the middle are spliced, so changing one member of a JSON
-//! document costs only the size of that member.
+//! A changed record is stored as *operations*, each of which sets, unsets or splices one column. A splice replaces the
+//! middle of a string, so changing one member of a JSON document costs only the size of that member. Operations that
+//! nearly all records share are stored once, as a *sweep* that applies to every record of the base.
+//!
+//! In the layout below, `*` means repetition. A *position gap* selects a record of the base: it is the number of
+//! records skipped since the previously selected one.
 //!
 //! ```text
-//! delta leaf = varint(generation ≥ 1)  base hint (6)  varint(first ordinal)
-//!              varint(operations) operation*            on every record of the base
-//!              varint(gone)     (varint(position gap))*
-//!              varint(changed)  (varint(position gap) varint(operations) operation*)*
-//!              block of new records
-//! operation  = varint(column id gap << 2 | 0 set · 1 unset · 2 splice)
-//! set        = varint(length << 2 | kind) value            splice = varint(prefix) varint(suffix) varint(length) middle
+//! delta leaf = varint(generation ≥ 1)  first 6 bytes of the base's id
+//!              varint(first ordinal)                       numbers duplicate records; 0 if the class has a key
+//!              operations                                  the sweep
+//!              varint(count) varint(position gap)*         removed records
+//!              varint(count) (varint(position gap) operations)*    changed records
+//!              block                                       new records, stored column by column
+//! operations = varint(count) (varint((column id − previous id) << 2 | code) operands)*
+//! operands   = code 0, set:     varint(length << 2 | cell kind) value
+//!              code 1, unset:   none
+//!              code 2, splice:  varint(kept prefix length) varint(kept suffix length) varint(middle length) middle
 //! ```
-//! Positions index the base's records. A gap is the number of records skipped since the previous position.
 
 mod operations;
 mod sweep;

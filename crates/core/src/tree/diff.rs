@@ -1,8 +1,11 @@
-//! Compares two trees of one class, in time proportional to their difference.
+//! Compares two Merkle trees of one class, in time proportional to their difference.
 //!
-//! At each level, the nodes or leaves whose ids occur in both trees are skipped. A key is in exactly one leaf of a
-//! tree, so no key is in both a skipped leaf and a remaining leaf. Comparing the remaining leaves is therefore exact.
-//! The remaining leaves are split into key ranges (*stretches* in function names), which can be compared in parallel.
+//! A node or leaf whose id occurs in both trees is unchanged, so it is skipped. This is done at each level. Only the
+//! remaining leaves are compared record by record. That misses no difference: each key is in exactly one leaf of a
+//! tree, so a key in a skipped leaf can't also be in a remaining leaf.
+//!
+//! The remaining leaves are split into key ranges, which can be compared in parallel. Function names call these ranges
+//! *stretches*.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;

@@ -1,12 +1,15 @@
-//! Leaves: the ordered records of one key range.
+//! The leaves of a class's Merkle tree. Each holds the sorted records of one key range.
 //!
 //! A [`Leaf`] is always complete and validated: its keys and digests were computed from its records, and its keys
-//! ascend. Its id is the keyed hash over the ordered (key, record digest) pairs.
+//! ascend. These are the layout of a leaf that is stored in full (not as a delta), and the definition of its id:
 //!
 //! ```text
-//! full leaf = varint(generation = 0)  varint(first ordinal)  block
-//! leaf id   = H(for each record: varint(key length) key digest)
+//! full leaf = varint(generation = 0)  varint(first ordinal)  the records, as a columnar block
+//! leaf id   = keyed hash of, for each record in order: varint(key length)  key  record digest
 //! ```
+//!
+//! The *generation* counts a leaf's versions since it was last stored in full. In a class without a key, identical
+//! records are numbered with *ordinals*. The leaf stores its first record's ordinal, or 0 if the class has a key.
 
 use std::ops::Range;
 

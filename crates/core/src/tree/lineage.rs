@@ -1,8 +1,11 @@
-//! Lineage: which earlier generation (version) of a leaf or node its delta is based on.
+//! Chooses the earlier version of a leaf or inner node on which a new delta is based, so that delta chains stay short.
 //!
-//! The base of generation n is n with its lowest non-zero base-4 digit reduced by one. So reading generation n takes at
-//! most three deltas per digit of n, and a delta repeats the changes of only a few generations. A leaf or node that is
-//! stored in full restarts at generation 0.
+//! Versions are numbered as *generations*. A leaf or node that is stored in full restarts at generation 0. To find the
+//! generation on which n is based, write n in base 4 and subtract one from its lowest non-zero digit. For example,
+//! generation 9 is based on 8, 8 on 4, and 4 on 0.
+//!
+//! Reading generation n therefore applies at most three deltas per base-4 digit of n. Most deltas repeat the changes of
+//! only a few generations.
 
 use super::params::PartId;
 

@@ -1,13 +1,17 @@
-//! Inner nodes, which list the children of one key range, and their delta forms.
+//! The inner nodes of a Merkle tree. A node lists the first key, id and record count of each of its children.
+//!
+//! A node is stored in full, or as a delta against an earlier generation (version), its *base*. In the layouts below,
+//! `*` means repetition. A *gap* is the number of the base's children skipped since the previous entry.
 //!
 //! ```text
-//! node id    = H(level, for each child: varint(key length) first key, child id, varint(records))
-//! full node  = varint(generation = 0)  level  varint(children)
-//!              (varint(shared with key before) varint(rest length) rest)*  varint(records)*  child id*
-//! delta node = varint(generation ≥ 1)  base hint (6)  level
-//!              varint(gone)     (varint(position gap))*
-//!              varint(changed)  (varint(position gap << 1 | records differ) [varint(records)] child id)*
-//!              varint(new)      (varint(key length) first key  varint(records)  child id)*
+//! node id    = keyed hash of: level  (varint(key length) first key  child id  varint(records))*
+//! full node  = varint(generation = 0)  level  varint(child count)  key*  varint(records)*  child id*
+//! key        = varint(length of the prefix shared with the previous key)  varint(suffix length)  suffix
+//! delta node = varint(generation ≥ 1)  first 6 bytes of the base's id  level
+//!              varint(removed count)  varint(gap)*
+//!              varint(changed count)  (varint(gap << 1 | flag)  varint(records) if flag  child id)*
+//!              varint(new count)      (varint(key length) first key  varint(records)  child id)*
+//! flag       = 1 if the child's record count has changed
 //! ```
 
 use crate::codec::{Malformed, Reader, put_bytes, put_varint};

@@ -1,14 +1,18 @@
-//! Reads trees: resolves ids to verified leaves and nodes.
+//! Loads the leaves and inner nodes of a Merkle tree by id, and verifies them.
 //!
-//! The reader requests stored forms from a [`PartSource`] by *hint*, the first six bytes of an id, and follows delta
-//! chains. It accepts a leaf or node only if the id recomputed from its contents is the id in its parent. The base of a
-//! delta must be a full form, or a delta of exactly the generation that `base_generation` returns. That generation is
-//! always lower, so delta chains terminate. A leaf or node whose content returns to an earlier state has many forms
-//! under one hint, but is still read along a single chain.
+//! A *part* is a leaf or a node. Its stored *form* is either full or a delta against an earlier generation (version),
+//! its *base*. A [`PartSource`] looks up forms by *hint*, the first six bytes of an id. The reader follows two rules:
 //!
-//! Anyone who can write to a depot can add forms under any hint. So forms are loaded one at a time and each is released
-//! before the next, and every search is bounded. Memory use is limited to one leaf or node, its base and one or two
-//! pack frames, regardless of what the depot stores.
+//! - It accepts a part only if the id recomputed from the part's contents equals the id that the parent lists.
+//! - It accepts a base only if that base is a full form, or a delta of exactly the generation that `base_generation`
+//!   returns. That generation is always lower, so every chain of deltas ends.
+//!
+//! A part that keeps returning to earlier contents has many forms under one hint. Because of the second rule, the
+//! reader still follows only one chain of deltas.
+//!
+//! Anyone who can write to a depot can add forms under any hint. Every search is therefore bounded, and each form is
+//! released before the next is loaded. Whatever the depot stores, the reader holds only one part, its base and one or
+//! two frames of a pack in memory.
 
 mod search;
 

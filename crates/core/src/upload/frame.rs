@@ -1,11 +1,13 @@
-//! The wire encoding of upload frames.
+//! The wire encoding of the upload protocol's messages, called *frames*, and all limits on their size.
+//!
+//! A frame is a five-byte header followed by the content. Numbers are big-endian:
 //!
 //! ```text
-//!   kind 1 · length 4 · content            numbers are big-endian
+//!   frame type (1 byte)  content length (4 bytes)  content
 //! ```
 //!
-//! This module defines the encoding and all its limits. A frame's header is validated before its content is read, so a
-//! peer can't cause a larger allocation than the maximum frame size.
+//! The header is validated before the content is read, so a peer can't cause an allocation that is larger than the
+//! maximum frame size.
 
 use crate::codec::{Malformed, Reader};
 use crate::id::{MerkleRoot, PackId, SourceId, UploadId};

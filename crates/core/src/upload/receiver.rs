@@ -1,19 +1,20 @@
-//! The depot's end of an upload.
+//! The depot's end of an upload: a state machine that decides what to send back to the agent, and when.
+//!
+//! An upload transfers *objects* (packs, manifests and the keyring) in messages called *frames*. After the agent
+//! announces a pack with a `Begin` frame, the pack goes through these states:
 //!
 //! ```text
-//!   Begin ─► arriving ─► storing ─► whole ─► covered by a receipt, and forgotten
-//!               │ its connection breaks
-//!               └─► waits at its offset until another connection resumes it
+//!   arriving ─► being made durable ─► stored ─► covered by a receipt, and no longer tracked
+//!      │ its connection breaks
+//!      └─► partly received, until another connection resumes the transfer
 //! ```
 //!
-//! This state machine decides what to send back, and when: an object is acknowledged only once it is durable, and a
-//! receipt is signed only over complete packs. It buffers no data: its caller writes each frame's bytes before passing
-//! in the next frame.
+//! An object is acknowledged only once it is durable, and a receipt covers only complete packs. The receiver buffers no
+//! data: its caller writes each frame's bytes before passing in the next frame.
 //!
-//! A broken connection may still look healthy to the depot, and may still deliver frames. The agent's newest connection
-//! therefore wins: if the newer connection begins or queries an object that an older connection is transferring, the
-//! older connection is closed. A pack has the same bytes whichever connection delivers it, so bytes that were already
-//! received are skipped.
+//! A connection that the agent considers broken may still look healthy to the depot, and may still deliver frames. So
+//! one connection may begin or query an object that another is still transferring. The depot then closes the older of
+//! the two. It skips any bytes that it has already received, because a pack has the same bytes on every connection.
 
 use std::collections::VecDeque;
 use std::collections::btree_map::{BTreeMap, Entry};

@@ -1,15 +1,17 @@
-//! The agent's end of an upload.
+//! The agent's end of an upload: a state machine that decides which frame (message) to send next on each connection.
+//!
+//! After a connection breaks, the sender queries the depot and resends only the data that the depot lacks. A pack goes
+//! through these states, where *unknown* means that the sender does not know how much of the pack arrived:
 //!
 //! ```text
-//!   queued ─► sending ─► sent ─► stored ─► covered by a receipt, and forgotten
+//!   queued ─► sending ─► sent ─► stored ─► covered by a receipt, and no longer tracked
 //!     ▲          │        │ the connection breaks
 //!     │          ▼        │
 //!   queried ◄─ unknown ◄──┘
 //! ```
 //!
-//! This state machine decides the order of frames on each connection, and what to resend after a connection breaks:
-//! only data that the depot lacks. The caller requests the next frame whenever a connection can take more, so bytes are
-//! read from the spool only when they can be sent. The sender reports the outcome of every object to the caller, in a
+//! The caller requests the next frame whenever a connection can take more data. Bytes are therefore read from the spool
+//! only when they can be sent. The sender reports the outcome of every pack, manifest and keyring to the caller, in a
 //! reliable order.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -1,8 +1,9 @@
-//! The test vectors of `docs/spec/repository-format.md`, which any reader written from that document must reproduce.
+//! Checks the test vectors in `docs/spec/repository-format.md`. Any reader that is written from that document must
+//! reproduce them, so changing a vector changes the format.
 //!
-//! The BLAKE3 suite is deterministic given its random bytes, so its vectors are also regenerated and compared. The FIPS
-//! module generates its own nonces, so its vectors are only read. If a vector differs, the test prints the value that
-//! the document would need. Changing a vector changes the format.
+//! The vectors of both cipher suites are read. Those of the BLAKE3 suite are also regenerated and compared, because the
+//! same random bytes always give the same output. That is impossible for the FIPS suite, whose cryptographic library
+//! generates its own nonces. If a vector differs, the test prints the value that the document would need.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

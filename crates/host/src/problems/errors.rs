@@ -1,10 +1,11 @@
 //! Turns this process's ERROR log lines into problems that `status` shows, so that no error is visible only in the log.
 //!
-//! Only a line's message is reported. The line's fields stay on the host, because they may reveal a source's contents.
-//! Two fields change how a line is treated:
+//! Only a line's message is reported. Its `tracing` fields stay on the host, because they may reveal a source's
+//! contents. A reported problem normally expires after a while. The code that logs a line can change how the line is
+//! treated by adding one of two fields:
 //!
-//! - `finding = "KIND"`: `status` has its own finding for the condition, so the line is not reported.
-//! - `until_restart = true`: the condition is logged once and lasts, so the problem does not expire.
+//! - `finding = "KIND"`: the line is not reported, because `status` already has its own finding for the condition.
+//! - `until_restart = true`: the problem does not expire. This is for a lasting condition that is logged only once.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

@@ -1,7 +1,7 @@
-//! A simulated clock that only advances on request.
+//! Simulated wall and monotonic clocks, which advance only when a test tells them to.
 //!
 //! The test chooses the start time. Advancing time moves both clocks. Setting the wall clock, as an operator or a time
-//! daemon would, moves only the wall clock.
+//! daemon would, leaves the monotonic clock unchanged.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

@@ -1,16 +1,17 @@
-//! Atomic, durable file writes.
+//! Writes files atomically and durably, so that a crash never leaves an incomplete file under its final name.
 //!
-//! The steps are: create a temporary file, write, sync, rename, sync the directory. A file is always complete under its
-//! final name. After a crash at any step, the final name is either unchanged or refers to the complete file. A
-//! temporary file may remain, which [`clear_temporaries`] removes.
+//! The steps are: create a temporary file, write it, sync it, rename it to the final name, and sync the directory.
+//! After a crash at any step, the final name is either unchanged or refers to the complete file. A temporary file may
+//! remain, which [`clear_temporaries`] removes.
 //!
-//! **Errors.** An error before the rename leaves the final name untouched. An error from the directory sync,
-//! [`DiskError::SyncFailed`], leaves the outcome *unknown*: the file exists, but may not survive a crash. It must be
-//! neither acknowledged nor reported as absent.
+//! What an error means for the caller:
 //!
-//! **[`DiskError::AlreadyExists`]** means that another writer wrote the complete file, but that writer may have crashed
-//! before syncing the directory. So call [`clear_temporaries`] before using a directory. It syncs the directory, after
-//! which every entry is durable.
+//! - An error before the rename leaves the final name untouched.
+//! - [`DiskError::SyncFailed`] from the directory sync leaves the outcome *unknown*: the file exists, but may not
+//!   survive a crash. The caller must not report the file either as stored or as absent.
+//! - [`DiskError::AlreadyExists`] means that another writer wrote the complete file. That file may not be durable,
+//!   because its writer may have crashed before syncing the directory. To rule this out, call [`clear_temporaries`]
+//!   before using a directory. That call also syncs the directory, which makes every existing entry durable.
 
 use std::mem;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! The flag that records a failed sync.
+//! The flag that marks a volume as *poisoned*: a sync has failed, so all further changes are refused.
 //!
 //! There is one flag per volume, shared by all its handles and open files. The first failed sync sets it, and it stays
-//! set until the process exits. It is not persisted, because a new process rewrites whatever it needs to rely on.
+//! set until the process exits. The flag need not survive a restart, because a new process rewrites any data whose
+//! durability it relies on.
 
 use std::path::Path;
 use std::sync::Arc;

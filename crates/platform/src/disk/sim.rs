@@ -1,22 +1,25 @@
-//! An in-memory disk that can lose unsynced data in a simulated crash.
+//! An in-memory disk that can lose unsynced data in a simulated crash, for testing crash safety.
 //!
-//! This is the simulated counterpart of [`RealDisk`](super::RealDisk). It keeps two states: the visible state, which
-//! the running process sees, and the durable state. A sync copies a file's bytes, or a directory's entries, from the
-//! visible state to the durable state. [`SimDisk::crash`] uses the disk's seed to decide what happens to unsynced data,
-//! and is harsher than most file systems:
+//! This is the simulated counterpart of [`RealDisk`](super::RealDisk). It keeps two states: the *visible* state, which
+//! the running process sees, and the *durable* state, which survives a crash. A sync copies a file's bytes, or a
+//! directory's entries, from the visible state to the durable state.
 //!
-//! - Unsynced bytes are lost, kept or torn. A torn write ends at any length, and each of its 512-byte sectors is
-//!   intact, zeroed or garbage.
+//! [`SimDisk::crash`] decides at random, from the disk's seed, what happens to unsynced data. It is harsher than most
+//! file systems:
+//!
+//! - Unsynced bytes are lost, kept or *torn*. A torn write is cut off at a random length, and each of its remaining
+//!   512-byte sectors is intact, zeroed or garbage.
 //! - In a file that is updated in place, each sector written since the last sync has its old or its new content,
 //!   independently of its neighbours.
-//! - Any prefix of a directory's unsynced changes is kept, independently of other directories. A rename across
-//!   directories can therefore leave both names, or neither.
+//! - A directory keeps its unsynced changes up to a random point, and loses the later ones. The point is chosen
+//!   separately for each directory. A rename across directories can therefore leave both names, or neither.
 //! - Every open file returns [`DiskError::Killed`] from then on, and all locks are released.
 //!
 //! After a failed sync, reads can still return data that will never reach the disk ([`Unsynced::Shown`]).
 //!
-//! Media faults occur only on request: flipped bits, misdirected or lost sector writes, and ignored syncs. Otherwise,
-//! synced bytes under synced names always survive. So do directories, which are durable as soon as they are created.
+//! A test can also inject media faults: flipped bits, misdirected or lost sector writes, and ignored syncs. Without
+//! such faults, a file always survives a crash once its bytes and its directory entry are synced. A new directory needs
+//! no sync: it is durable as soon as it is created.
 
 mod content;
 mod crash;

@@ -1,7 +1,8 @@
-//! A key file: the master key of a single-process room, or an escrow key on removable media.
+//! A recovery key that is stored in a file. It serves as the master key of a single-process room, or as an escrow key
+//! (a spare for emergencies) on removable media.
 //!
-//! This module reads and writes the file; the core defines its format ([`MasterKey`]). The file is written once, is
-//! readable only by its owner, and is never changed in place.
+//! This module reads and writes the file; the core crate defines its format ([`MasterKey`]). The file is written once,
+//! is readable only by its owner, and is never changed in place.
 
 use std::sync::Arc;
 

@@ -1,15 +1,19 @@
-//! Certificate authorities: one root per trust domain, and under it one issuer per coordinator member.
+//! The certificate authorities, which sign the certificates that peers use to authenticate each other.
+//!
+//! Each trust domain (an organisation's namespace of identities) has one root authority. Under the root, each
+//! coordinator member has an issuer, which signs the hosts' own (*leaf*) certificates. The three levels are:
 //!
 //! ```text
-//!   root       10 years   key offline       signs issuers only, path length 1
-//!    └─ issuer 5 years    key on a member   signs leaves only, path length 0
-//!        └─ leaf  12–24 h key on the host
+//!   certificate   lifetime   private key is   may sign       X.509 path length limit
+//!   root          10 years   offline          issuers only   1
+//!    └─ issuer    5 years    on a member      leaves only    0
+//!        └─ leaf  12–24 h    on the host
 //! ```
 //!
 //! The root key is only needed to sign an issuer. It can stay offline, because the issuer's request and certificate are
 //! exchanged as files. Every certificate has a random serial number, is backdated a little, and expires no later than
-//! its parent, so that no certificate outlives its chain. The caller supplies the time and decides who may have which
-//! name. This module only enforces the limits that apply to every caller.
+//! the certificate that signed it. This module enforces only such general limits. The caller supplies the current time,
+//! and decides who may get a certificate for which name.
 
 mod issuer;
 mod root;

@@ -1,10 +1,13 @@
-//! The rustls configurations: TLS 1.3, with a certificate on both sides.
+//! The rustls configurations for both QUIC and TCP: TLS 1.3, with a certificate on both sides.
 //!
-//! A connection never offers an older version, sends early data, resumes a session (which could keep an identity's
-//! rights after its certificate expires), sends a host name in clear text, or uses the process-wide default crypto
-//! provider. The same configurations serve QUIC and TCP.
+//! A connection never:
 //!
-//! The certificate is looked up at each handshake ([`HotIdentity`]), and time comes from the caller's [`Clock`].
+//! - offers an older TLS version, or sends early data (0-RTT);
+//! - resumes a TLS session, because a peer could then keep its rights after its certificate expires;
+//! - sends a host name in clear text;
+//! - uses the process-wide default crypto provider.
+//!
+//! Each handshake gets this process's certificate from a [`HotIdentity`], and the time from the caller's [`Clock`].
 
 use std::fmt;
 use std::sync::Arc;

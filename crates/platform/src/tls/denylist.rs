@@ -1,14 +1,17 @@
-//! The deny-list: identities and certificates that are revoked before they expire.
+//! The deny-list: identities and certificates that are revoked (*denied*) before they expire. Denying an issuer also
+//! denies every certificate that it signed.
 //!
-//! The coordinator records the denied peers in its Raft log, and pushes the whole list. A process holds the newest list
-//! in a [`DenyWatch`]. Handshakes check it automatically, but open connections do not. A server must compare
-//! [`DenyWatch::version`] with the version that it last saw, and close the connections of denied peers.
+//! The coordinator records denials in its Raft log, and pushes the whole deny-list to other processes. Each process
+//! holds the newest list in a [`DenyWatch`], and never replaces it with an older one. It must follow three rules:
 //!
-//! Denying an issuer denies everything that it signed. An entry may be removed once every certificate that it covers is
-//! too old to be renewed; the coordinator must not issue that identity a new certificate in the meantime. A list is
-//! never replaced by an older one. Nothing here survives a restart, so a starting process accepts no connections until
-//! it has fetched the list or read its saved copy. A process that stops receiving updates of the list rejects all peers
-//! until the updates resume ([`DenyWatch::close`]).
+//! - Only handshakes check the list automatically. A server must therefore watch [`DenyWatch::version`] for changes,
+//!   and close the open connections of denied peers.
+//! - This module keeps the list only in memory. A starting process must accept no connections until it has fetched the
+//!   list or read its saved copy.
+//! - A process that stops receiving updates must reject all peers until the updates resume ([`DenyWatch::close`]).
+//!
+//! An entry may be removed from the list once every certificate that it denies is too old to be renewed. Until then,
+//! the coordinator must not issue a new certificate to the denied identity.
 
 use std::collections::BTreeSet;
 use std::fmt;

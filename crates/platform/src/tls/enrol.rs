@@ -1,15 +1,18 @@
-//! TLS for the first connection of a host that has only a join token.
+//! TLS for enrolment: the connection on which a new host requests its first certificate from the coordinator.
 //!
-//! The host has no root certificate, but its token contains the root's hash. The enrolment service therefore appends
-//! the root to its chain, and the host trusts that root only if the hash matches ([`RootPin`]). The rest is ordinary
-//! server verification. The service identifies the client by its token, which is sent over the encrypted connection.
+//! The host has only a *join token*, a single-use credential. It lacks the root certificate that it needs to verify the
+//! coordinator, but the token contains that certificate's hash. The coordinator therefore appends the root to the
+//! certificates that it presents. The host trusts that root only if the hash matches ([`RootPin`]), and then verifies
+//! the server as usual. The coordinator identifies the host by its token, which is sent over the encrypted connection.
+//!
+//! The messages, in order:
 //!
 //! ```text
-//!   host                                       coordinator
-//!    │◄── leaf · issuer · root ──────────────────│   no certificate is requested
-//!    │    root's hash = pin of the token?        │
-//!    │─── token's id and secret, request ───────►│   consumed once, by an entry in the log
-//!    │◄── chain of certificates ─────────────────│
+//!   host                                             coordinator
+//!    │◄── server's certificate, issuer, root ────────────│   requests no client certificate
+//!    │    (host compares the root's hash with the token) │
+//!    │─── token's id and secret, certificate request ───►│   marks the token as used, in the Raft log
+//!    │◄── host's new certificate chain ──────────────────│
 //! ```
 
 use std::sync::Arc;

@@ -1,11 +1,14 @@
 //! TLS to third-party servers, such as the databases that Strongroom protects.
 //!
-//! The operator chooses how strictly a server is verified ([`ServerProof`]), from the same levels as in PostgreSQL's
-//! own clients. Old-style certificates are accepted too: those without alternative names, and those of X.509 version 1,
-//! which the commands in PostgreSQL's manual produce with OpenSSL before 3.2.
+//! The operator chooses how strictly a server is verified ([`ServerProof`]). The levels are the same as in PostgreSQL's
+//! own clients. For compatibility with existing servers, this module also accepts:
 //!
-//! Third-party servers may support only TLS 1.2, so it is offered in addition to 1.3. None of this applies between
-//! members, agents and depots, whose configurations ([`config`](super::config)) allow only TLS 1.3.
+//! - certificates without subject alternative names;
+//! - X.509 version 1 certificates, which the commands in PostgreSQL's manual produce with OpenSSL before 3.2;
+//! - TLS 1.2, because a server may not support TLS 1.3.
+//!
+//! None of this applies between members, agents and depots. Their configurations ([`config`](super::config)) allow only
+//! TLS 1.3.
 
 mod authorities;
 mod binding;

@@ -1,16 +1,19 @@
 //! A process's own identity: a private key and its certificate chain.
 //!
-//! An identity is renewed halfway through its lifetime, with a jitter of 10 % so that hosts that were enrolled together
-//! don't all renew at once. For seven days after expiry, a certificate can be used only to request a new one. After
-//! that, only the identity's most recently certified key can renew, up to [`ABSENCE_DEFAULT`] or a configured limit.
+//! The certificate is renewed halfway through its lifetime. A jitter of 10 % keeps hosts that were enrolled together
+//! from all renewing at once. Over time, an identity passes through these states:
 //!
 //! ```text
-//!        not before              half ± 10 %                not after           + 7 days
-//!  NotYet ───┼───────── Fresh ─────────┼───── RenewalDue ───────┼───── InGrace ─────┼── Expired
+//!   time:       valid from     half of lifetime ± 10 %        expiry        expiry + 7 days
+//!   state: NotYet ───┼───── Fresh ─────┼───── RenewalDue ───────┼───── InGrace ─────┼── Expired
 //! ```
 //!
-//! Only what the caller writes to files survives a crash ([`Identity::chain_pem`], [`Identity::key_pem`]). The key is
-//! never printed, and is zeroed when its last holder drops it.
+//! - In `InGrace`, the certificate can be used only to request a new one.
+//! - In `Expired`, such a request must also use the key that was most recently certified for this identity. Renewal
+//!   remains possible for a limited time, which is [`ABSENCE_DEFAULT`] unless configured otherwise.
+//!
+//! An identity survives a crash only if the caller writes it to files ([`Identity::chain_pem`], [`Identity::key_pem`]).
+//! The key is never printed, and is zeroed when its last holder drops it.
 
 mod hot;
 #[cfg(test)]

@@ -1,9 +1,10 @@
-//! Parses a certificate's SPIFFE id, serial number and validity.
+//! Parses a certificate's SPIFFE id (the URI that names its holder), serial number and validity period.
 //!
-//! rustls does not read URI names, so this module does (SPIFFE standard "X.509-SVID", sections 2 and 5.2). A Strongroom
-//! certificate has exactly one alternative name, which is a URI. A certificate with none, with several, or with a name
-//! of another kind is rejected. Parsing proves nothing: a name may be trusted only after the certificate's chain has
-//! been verified ([`super::verify`]).
+//! The SPIFFE id is stored as a subject alternative name of type URI, which rustls does not read. A Strongroom
+//! certificate must have exactly one alternative name, and that name must be a URI. Any other certificate is rejected.
+//! See the SPIFFE standard "X.509-SVID", sections 2 and 5.2.
+//!
+//! A parsed name may be trusted only after the certificate's chain has been verified ([`super::verify`]).
 //!
 //! The input comes from unauthenticated peers. No input makes this module panic, and input longer than
 //! [`CERTIFICATE_BYTES_MAX`] is not parsed.

@@ -1,17 +1,20 @@
-//! Certificate requests. A key is generated where it is used, and only the request leaves that machine.
+//! Certificate requests, with which a host or member gets a certificate without its private key leaving the machine.
 //!
-//! ```text
-//!   host or member                                  issuer or root
-//!   PendingIdentity::new(id) ── CertificateRequest ──► check(id that was authorised)
-//!     │ holds the key                                   │ CheckedRequest
-//!     ◄───────────────── CertificateChain ──────────────┘ issue · sign_issuer
-//!   into_identity · into_issuer
-//! ```
+//! A host sends its request to an issuer. A member that needs an issuer certificate sends its request to the root
+//! authority. The steps are:
 //!
-//! Only a request's public key goes into the certificate. The name is the one that the caller authorised, and a request
-//! for another name is rejected. The request's signature proves that the sender holds the key (RFC 2986). Requests come
-//! from unauthenticated peers, and no input makes this module panic. A pending identity does not survive a crash; its
-//! holder generates another key and sends a new request.
+//! 1. The requester calls `PendingIdentity::new`, which generates a key and a `CertificateRequest`. It sends only the
+//!    request.
+//! 2. The signer calls `check` with the name that it has authorised, and gets a `CheckedRequest`. A request for another
+//!    name is rejected. The request's signature proves that the requester holds the key (RFC 2986).
+//! 3. The signer calls `issue` (for a host) or `sign_issuer` (for an issuer), and sends back the certificates. The new
+//!    certificate has the authorised name. Only the public key is copied from the request.
+//! 4. The requester combines the certificates with its key, by calling `into_identity` or `into_issuer`.
+//!
+//! Requests come from unauthenticated peers, and no input makes this module panic.
+//!
+//! A `PendingIdentity` is lost in a crash, unless the requester has saved its key. The requester then generates another
+//! key and sends a new request.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use rcgen::{CertificateParams, DistinguishedName, PublicKeyData as _, SanType};

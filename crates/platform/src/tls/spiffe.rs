@@ -1,9 +1,11 @@
-//! SPIFFE ids, the names of all participants.
+//! SPIFFE ids: the URIs that name hosts, members and all other participants in their certificates.
 //!
-//! The format is a subset of the SPIFFE standard "SPIFFE-ID" (sections 2.1 to 2.4): `spiffe://<trust
-//! domain>/<region>/<role>/<32 hexadecimal digits>`, in lower case, without port, query, fragment or percent-encoding,
-//! and at most 255 bytes long. Each subject has only one spelling, so ids can be compared byte by byte. This module
-//! does not decide whether a name can be trusted.
+//! An id has the form `spiffe://<trust domain>/<region>/<role>/<32 hexadecimal digits>`. The *trust domain* is the
+//! namespace of one organisation's ids.
+//!
+//! The format is a subset of the SPIFFE standard "SPIFFE-ID" (sections 2.1 to 2.4). An id is in lower case, and at most
+//! 255 bytes long. It has no port, query, fragment or percent-encoding. Each id therefore has only one spelling, and
+//! ids can be compared byte by byte. This module does not decide whether an id can be trusted.
 
 use std::fmt;
 use std::str::FromStr;

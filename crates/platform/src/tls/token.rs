@@ -1,16 +1,20 @@
 //! Join tokens: single-use credentials with which a host requests its first certificate.
 //!
-//! A token is text that an operator copies to a host. It contains an id, a secret, and the hash of the root that the
-//! host is to trust. The coordinator stores a [`TokenRecord`], with the hash of the secret and the token's
-//! restrictions, from which the token can't be reconstructed. The coordinator enforces single use through an entry in
-//! its log; all other checks are made here.
+//! A token is text that an operator copies to a host. It has the form `srjoin1.<id><secret><root hash>.<checksum>`,
+//! with these fields in hexadecimal:
 //!
 //! ```text
-//!   srjoin1.<token id, 8 bytes · secret, 32 · SHA-256 of the root's DER, 32>.<checksum, 4>      in hexadecimal
+//!   field       bytes   meaning
+//!   id              8   identifies the token
+//!   secret         32   proves that the host was given the token
+//!   root hash      32   SHA-256 of the root certificate (in DER) that the host is to trust
+//!   checksum        4   start of the SHA-256 of the 72 bytes above; only detects typing errors
 //! ```
 //!
-//! The checksum is a prefix of the SHA-256 of the 72 bytes before it, and only detects typing errors. Secrets are
-//! compared in constant time, never printed by `Debug`, and zeroed on drop.
+//! The coordinator stores only a [`TokenRecord`]: the restrictions on the token's use, and a hash of the secret. The
+//! token can't be reconstructed from that record. The coordinator enforces single use through an entry in its Raft log.
+//! This module makes all other checks. Secrets are compared in constant time, never printed by `Debug`, and zeroed on
+//! drop.
 
 mod record;
 #[cfg(test)]

@@ -1,19 +1,24 @@
-//! Verifies a peer's certificates during the handshake.
+//! Verifies a peer's certificates during the TLS handshake, and turns them into a `PeerIdentity`.
 //!
-//! ```text
-//!   leaf, issuer ──► read names ──► chain to the roots of the ──► name as ──► not ──► PeerIdentity
-//!   (two, bounded)   (one URI)      expected trust domain         expected    denied
-//! ```
+//! A peer is named by a *SPIFFE id*, a URI in its certificate; host names are ignored. Each id belongs to a *trust
+//! domain*, a namespace with its own root certificates. rustls's certificate library, webpki, makes only some of the
+//! necessary checks. This module adds the others, and runs them all in this order:
 //!
-//! This module fixes the order of those steps. rustls's webpki verifies the chain: signatures, validity, path length,
-//! the right to sign, and key usage. The trust anchors are those of the trust domain that was expected before any
-//! certificate arrived, so another domain's root can't certify a name in this one. Host names are ignored. The SPIFFE
-//! id is matched here, because webpki does not look at URIs. webpki also ignores a trust anchor's path length, so the
-//! number of certificates is checked here: one leaf and one issuer.
+//! 1. The peer must present exactly two certificates: its own (the *leaf*) and its issuer's. They are counted here,
+//!    because webpki ignores a root's limit on the length of a chain.
+//! 2. Each certificate must be within the size limit, and contain exactly one SPIFFE id.
+//! 3. webpki verifies the chain: signatures, validity, path length, the right to sign, and key usage. It gets only the
+//!    roots of the trust domain that was chosen before the handshake. Another domain's root therefore can't certify a
+//!    name in this domain.
+//! 4. The peer's SPIFFE id must be one that the caller expects. webpki does not look at URIs.
+//! 5. The peer must not be on the deny-list of revoked identities and certificates.
 //!
-//! If a leaf need not be currently valid ([`ValidityRule`]), the chain is verified as of the leaf's last second. The
-//! issuer is valid at that time too, because no leaf outlives its issuer. This is allowed in only three cases: for
-//! renewals and between coordinator members, both within the grace period, and for time queries.
+//! A [`ValidityRule`] can allow a leaf that is not currently valid. Step 3 then runs as if it were the last second of
+//! the leaf's validity. The issuer is valid then too, because no leaf outlives its issuer. This is allowed only:
+//!
+//! - between coordinator members, within a grace period after the leaf's expiry;
+//! - for certificate renewals, within the same grace period;
+//! - for time queries, and for services that check the dates themselves or renew expired certificates.
 
 mod bundle;
 mod peer;

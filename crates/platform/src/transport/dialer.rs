@@ -1,7 +1,7 @@
-//! Outgoing connections.
+//! Opens outgoing connections, over QUIC or with TLS over TCP.
 //!
-//! Chooses between QUIC and TLS over TCP. QUIC gets a head start. If TCP connects first, the dialer skips QUIC for a
-//! while, for that pair of local address and destination.
+//! The dialer tries QUIC first, and after a short delay tries TCP in parallel. If TCP connects first, the dialer skips
+//! QUIC for a while on further connections from the same local address to the same destination.
 
 use std::collections::BTreeMap;
 use std::io;

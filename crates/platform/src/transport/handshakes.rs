@@ -1,9 +1,12 @@
-//! Admission control for handshakes in progress.
+//! Limits the handshakes in progress, so that an attacker who starts many and finishes none blocks only itself.
 //!
-//! This module only decides which handshake to evict when there are too many; it holds no connections. Each origin is
-//! limited to a share of the total. When the total is reached, the origin with the most handshakes loses one to an
-//! origin with fewer. An attacker that starts many handshakes and finishes none therefore blocks only itself. A normal
-//! handshake takes milliseconds, so the oldest is evicted first.
+//! Handshakes are counted by *origin*: the peer's IPv4 address or IPv6 /64 prefix. The rules are:
+//!
+//! - One origin may use only a fraction of the total limit.
+//! - At the total limit, a new handshake from a less busy origin evicts a handshake of the busiest origin.
+//! - An origin's oldest handshake is evicted first, because a normal handshake takes only milliseconds.
+//!
+//! This module only makes the decisions. It holds no connections, so the caller must abort an evicted handshake.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

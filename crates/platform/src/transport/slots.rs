@@ -1,10 +1,12 @@
-//! Connection slots for a listener's authenticated peers, each with a receive window from a common budget.
+//! Shares a listener's capacity among authenticated peers, so that no peer can use all of it.
 //!
-//! The windows never total more than [`WINDOWS_BYTES`], and no peer gets more than an eighth of the slots or half of
-//! the shared budget. A window can't be revoked, so a new connection gets only a fraction of the remaining budget.
+//! Each connection takes one of a fixed number of *slots*. A slot reserves a *receive window*: the most bytes that the
+//! connection may have in flight. The windows come from a shared budget, and never total more than [`WINDOWS_BYTES`].
 //!
-//! When there are many peers, each connection uses only a fair share of its window. All datagrams arrive through one
-//! socket, and if its buffer overflowed, random peers would be slowed down.
+//! - No peer gets more than an eighth of the slots, or half of the shared budget.
+//! - A new connection gets only a fraction of the remaining budget, because a reserved window can't be taken back.
+//! - When there are many peers, a connection may use only part of its window, so that each peer gets a fair share. All
+//!   datagrams arrive through one socket, and an overflow of that socket's buffer would slow down random peers.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -79,7 +79,7 @@ mod tests {
         let text = DepotMetrics::default().to_page().to_text();
         assert!(!text.contains("strongroom_depot_bytes ") && !text.contains("strongroom_depot_free_bytes"), "{text}");
         let held = Some(Holdings { bytes: 30, packs: 2 });
-        let done = ServerCounters { refusals: [(6, 3)].into(), ..Done::default() };
+        let done = ServerCounters { refusals: [(6, 3)].into(), ..ServerCounters::default() };
         let text = DepotMetrics { held, done, free_bytes: Some(0), ..DepotMetrics::default() }.to_page().to_text();
         for line in ["depot_bytes 30", "depot_packs 2", "depot_free_bytes 0", "depot_refusals_total{code=\"SR0006\"} 3"]
         {

@@ -1,7 +1,10 @@
-//! Scrubs one of the 256 slices of a source's files, reading them from disk.
+//! Scrubs one *slice* of a source: one of the 256 groups into which its files are divided.
 //!
-//! A pack's slice is the first byte of its id, a manifest's is the lowest byte of its sequence number, and the keyring
-//! is in every slice. A missing pack that a manifest lists counts as damaged. This module modifies no file.
+//! - A pack's slice number is the first byte of its id.
+//! - A manifest's slice number is the lowest byte of its sequence number.
+//! - The keyring is in every slice.
+//!
+//! The files are read from disk, and never modified. A pack that a manifest lists counts as damaged if it is missing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,10 +1,13 @@
-//! Delays the removal of a source's surplus or forbidden copy until every replica (a depot assigned the source) has
-//! copied the journal segments that no snapshot has absorbed.
+//! Prevents the loss of journal segments when this depot removes its copy of a source.
 //!
-//! The coordinator can't ensure this, because it releases a copy based only on the receipts of snapshots. Nor can this
-//! depot inspect the replicas, because a depot that the residency policy forbids may not read from its peers. Each
-//! replica therefore acknowledges the list of segments that it has copied. It does so on every replication pass, so
-//! nothing needs to survive a restart.
+//! A copy is removed when it is no longer needed, or the residency policy forbids it. But it may hold segments that
+//! no snapshot has absorbed yet. This module delays the removal until every *replica* (a depot that is assigned the
+//! source) has copied those segments.
+//!
+//! The coordinator can't check this, because it approves a removal based only on receipts, and segments have none. Nor
+//! can this depot inspect the replicas, because a depot with a forbidden copy may not read from its peers. Each replica
+//! therefore tells this depot which segments it has copied. It repeats this acknowledgement on every replication pass,
+//! so nothing here needs to survive a restart.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

@@ -1,8 +1,10 @@
 //! Copies from peer depots the journal segments that no snapshot has absorbed, and finds damaged segments.
 //!
-//! The coordinator has no receipts for segments. A depot therefore copies a peer's segments before any of the peer's
-//! snapshots: once the snapshots are confirmed, an operator may retire the peer. Before the peer deletes its own copy,
-//! it waits for an acknowledgement that the segments were copied.
+//! Segments have no receipts, so the coordinator does not know which depots hold them. Two rules prevent their loss:
+//!
+//! - This depot copies a peer's segments before any of the peer's snapshots. The reason is that an operator may retire
+//!   the peer as soon as this depot has confirmed that it stores the snapshots.
+//! - Before the peer deletes its own copy, it waits for this depot to acknowledge that the segments were copied.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
@@ -39,7 +41,8 @@ impl Server {
         bases: Sequences,
         corrupt: BTreeSet<SegmentName>,
     ) -> Result<BTreeSet<DepotId>, Refusal> {
-        let (source, welcome, rate) = (assignment.source, assignment.welcome.clone(), NonZeroU64::new(assignment.bytes_per_s_max));
+        let (source, welcome, rate) =
+            (assignment.source, assignment.welcome.clone(), NonZeroU64::new(assignment.bytes_per_s_max));
         self.check_storage(source, None)?;
         let (site, counters, runtime) = (Arc::clone(&self.site), Arc::clone(&self.counters), Handle::current());
         let state = self.collections.journals.state(source);

@@ -75,8 +75,9 @@ async fn only_needed_and_authentic_segments_are_replicated_and_damaged_ones_are_
     let depot = world.domain.depot(Arc::new(SimDisk::from_seed(4))).unwrap();
     let (server, assignment, bases) =
         (world.serve_at(depot.clone()), world.charge(), Sequences::from(vec![(1, 1), (3, 3)]));
-    let replicate =
-        |corrupt| server.replicate_segments(&assignment, vec![(OTHER, remote(&peer, "depot", 3))], bases.clone(), corrupt);
+    let replicate = |corrupt| {
+        server.replicate_segments(&assignment, vec![(OTHER, remote(&peer, "depot", 3))], bases.clone(), corrupt)
+    };
     assert!(replicate([].into()).await.unwrap().is_empty());
     let stored = depot.backend().list_segments(SOURCE, 0).unwrap();
     assert!(stored.iter().map(|it| it.name).eq(chain.iter().map(|it| it.0)), "{stored:?}");
@@ -117,7 +118,9 @@ async fn a_surplus_copy_stays_until_the_replica_has_all_its_unabsorbed_segments(
         world.depot().backend().put_segment(SOURCE, name, &bytes).unwrap();
         assert_eq!(left_after_removal().await, stored);
         let peers = vec![(DEPOT, remote(&leaving, "depot", 3))];
-        assert!(replica.replicate_segments(&assignment, peers, order.unabsorbed(), [].into()).await.unwrap().is_empty());
+        assert!(
+            replica.replicate_segments(&assignment, peers, order.unabsorbed(), [].into()).await.unwrap().is_empty()
+        );
     }
     assert_eq!(left_after_removal().await, 0);
     assert_eq!(depot.backend().list_segments(SOURCE, 0).unwrap().len(), 2);

@@ -1,4 +1,4 @@
-//! Converts the commands that move a source and configure failover.
+//! Converts the API requests that move a source or configure failover into commands of the state machine.
 
 use strongroom_core::id::SnapshotId;
 use strongroom_failover::placement::Settings;

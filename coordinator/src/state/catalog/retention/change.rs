@@ -1,8 +1,10 @@
 //! The commands that forget snapshots, restore them from the trash, hold them, and order the deletion of packs.
 //!
-//! The proposer applies the retention rules. The invariants that no proposer may break are checked here: held snapshots
-//! and the newest snapshots are kept, a pause of deletions by the retention guard is respected, and so is the trash
-//! period.
+//! Whoever proposes a command evaluates the retention rules. This module checks only what no command may violate:
+//!
+//! - Held snapshots and the newest snapshots are kept.
+//! - If the retention guard has paused deletions, that pause is respected.
+//! - A forgotten snapshot stays in the trash for the trash period.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::features::FeatureLevel;

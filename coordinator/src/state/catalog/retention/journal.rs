@@ -73,7 +73,8 @@ pub fn window_start(rows: &Rows, source: SourceId, history: &History) -> Result<
 /// The snapshots whose following journal segments are to be deleted.
 ///
 /// Every collected snapshot qualifies. A snapshot also qualifies once the next snapshot has absorbed the segments and
-/// is protected, intact and older than the trash period. This second rule does not apply while the source has any hold.
+/// is intact, and has been protected for the trash period. This second rule does not apply while the source has any
+/// hold, or while its retention is inactive or paused.
 pub fn obsolete_bases(rows: &Rows, state: &SourceState) -> Result<Sequences, Unreadable> {
     let (source, collected) = (state.source, &state.deletions.collected);
     let mut absorbed = history(rows, source)?.absorbed;

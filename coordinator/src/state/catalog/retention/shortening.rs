@@ -1,9 +1,12 @@
-//! Extends the trash period of snapshots that are forgotten because retention was shortened.
+//! Extends the trash period of snapshots that are forgotten because a policy change shortened retention.
 //!
-//! The retention rules need time zones, so the state machine can't compute which snapshots a change drops. Instead, a
-//! snapshot counts as dropped if it existed at the time of the change, and the rules forget it within a two-day window.
-//! The window starts when the rules first forget a snapshot after the change. A scheduled run defers forgetting a
-//! snapshot by at most one day.
+//! The state machine can't compute exactly which snapshots those are, because the retention rules need time zones.
+//! Instead, it extends the period of every snapshot that meets both conditions:
+//!
+//! - The snapshot existed when the policy changed.
+//! - The rules forget it within a two-day window, which starts when they first forget any snapshot after the change.
+//!
+//! Two days are enough, because a scheduled run defers forgetting a snapshot by at most one day.
 
 use serde::{Deserialize, Serialize};
 use strongroom_access::approval::shortens;

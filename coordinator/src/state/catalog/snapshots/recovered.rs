@@ -1,15 +1,18 @@
-//! Recovers snapshots into the catalog from a depot.
+//! Recovers from depots the snapshots that the catalog has lost.
+//!
+//! A cluster that is rebuilt from saved state (a *forced bootstrap*) lacks whatever was committed after that state was
+//! saved. Without saved state, it lacks everything. In this example, snapshots 3 and 4 must be recovered:
 //!
 //! ```text
-//!   backup of the state, or nothing      1 ── 2
-//!   depots                               1 ── 2 ── 3 ── 4      each was committed before its manifest arrived
-//!   agent                                               5      waits until 4 is recovered
+//!   held by           snapshots
+//!   rebuilt catalog   1 ── 2
+//!   depots            1 ── 2 ── 3 ── 4
+//!   agent                                 5   can't be committed until 4 is recovered
 //! ```
 //!
-//! After a forced bootstrap, the cluster lacks whatever was committed after its state was saved. Depots accept a
-//! manifest only after the cluster has committed it, so a manifest on a depot that is newer than the catalog's newest
-//! head must have been committed before the state was lost. Depots are trusted for this only until an upload commits to
-//! the source; from then on only its agent can extend the chain.
+//! Depots accept a manifest only after the cluster has committed it. So if a depot has a newer manifest than the
+//! catalog, that manifest must have been committed before the state was lost. Depots are trusted in this way only until
+//! the source's agent commits a new snapshot. From then on, only the agent can extend the chain.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{SnapshotId, SourceId};

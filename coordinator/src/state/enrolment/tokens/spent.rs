@@ -1,4 +1,7 @@
-//! Limits the retries of an enrolment whose token is already spent.
+//! Lets a host or operator retry an enrolment that failed after its single-use join token was spent.
+//!
+//! The token is spent first, and the new certificate is recorded afterwards. In between, the member that signs the
+//! certificate may crash, or the cluster may lose its leader. The steps of an enrolment:
 //!
 //! ```text
 //!   spent ─► certificate recorded ─► handed out
@@ -6,11 +9,12 @@
 //!     └─ retry with the same key within 15 minutes: the response or the certificate was lost
 //! ```
 //!
-//! A token is spent before its certificate is recorded, and the signing member may crash or the leader be lost in
-//! between. The bearer may therefore retry a bounded number of times, at any member, but only with the same key and
-//! identity. The retry window starts when the token is spent and ignores its expiry, so a token spent in its last
-//! second does not leave an identity without a certificate. The window closes at once if the identity is removed or
-//! enrols again with another token.
+//! Retries may go to any member, within these limits:
+//!
+//! - Their number is bounded, and they must use the same key and identity as the first attempt.
+//! - They must arrive within 15 minutes of spending the token. The token's expiry is ignored, so that a token spent in
+//!   its last second still yields a certificate.
+//! - They are refused as soon as the identity is removed, or enrols again with another token.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::TokenId;

@@ -3,6 +3,7 @@
 use serde::Deserialize as _;
 use strongroom_core::error::Code;
 use strongroom_core::profile::{Profile, ProfileFault};
+use strongroom_model::profile_format;
 use strongroom_platform::text_file::{self, TextError};
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 
@@ -92,7 +93,7 @@ pub(super) fn parse_document(text: &str, origin: &str) -> Result<(Profile, Optio
     let mut table = DeTable::parse(text).map_err(|error| wrong(&error))?;
     let access = table.get_mut().remove("access").map(ValueDeserializer::from);
     let access = access.map(Vec::<AccessRule>::deserialize).transpose().map_err(|error| wrong(&error))?;
-    let profile = Profile::deserialize(toml::Deserializer::from(table)).map_err(|error| wrong(&error))?;
+    let profile = profile_format::from_toml(toml::Deserializer::from(table)).map_err(|error| wrong(&error))?;
     let fault = access.iter().flatten().find_map(AccessRule::fault);
     let fault = fault.map(|message| ProfileFault { key: vec!["access".to_owned()], message });
     fault.map_or_else(|| profile.check(), Err).map_err(|ProfileFault { key, message }| {

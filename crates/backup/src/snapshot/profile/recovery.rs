@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::profile::{ExternalSecret, Profile, RebuildStep, RestoreStep};
+use strongroom_model::profile_format;
 
 use super::{FULL_PROFILE, PROFILE, REBUILD_STEPS, known_profile};
 use crate::snapshot::view::{ObjectStore, SnapshotView, ViewError};
@@ -29,7 +30,7 @@ where
     let with_role = |role: &str| view.body().blobs.iter().find(|blob| blob.role == role);
     let Some(blob) = with_role(FULL_PROFILE).or_else(|| with_role(PROFILE)) else { return Ok(None) };
     let content = view.blob(blob)?;
-    serde_json::from_slice(&content).map(Some).map_err(|error| ViewError::damaged("the profile", error))
+    profile_format::from_json(&content).map(Some).map_err(|error| ViewError::damaged("the profile", error))
 }
 
 /// The steps that the snapshot's profile has for partial restores. Snapshots of release 0.1.0 hold none, and get those of

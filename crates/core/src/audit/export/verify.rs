@@ -1,11 +1,10 @@
-//! Verifies an export in one pass.
+//! Verifies an export of the audit log in one pass.
 //!
-//! ```text
-//!   header ──► events and checkpoints, as they come ──► end
-//! ```
+//! The verifier reads the header line, then the events and checkpoints in file order, then the end line. It stops at
+//! the first error, so nothing is known about later lines.
 //!
-//! Verification stops at the first fault, so nothing is known about later lines. It keeps only the right edge of the
-//! Merkle tree (its frontier), the last checkpoint and one line in memory, however long the export is.
+//! Memory use does not grow with the export. The verifier keeps only the right edge of the Merkle tree (its frontier),
+//! the last checkpoint and the current line.
 
 use aws_lc_rs::digest;
 use serde::Serialize;

@@ -31,8 +31,8 @@ impl Keyring {
 
     /// Whether the signed epochs and wraps of `other` may replace those of this keyring.
     ///
-    /// If this keyring is unsigned, it names no authority against which the signer of `other` can be checked. The
-    /// caller must then trust the origin of `other`, unless `other` has certificates for its authority.
+    /// An unsigned `self` names no authority, so it can't show who is entitled to sign `other`. Certificates in `other`
+    /// can still prove that. If there are none, the caller must have obtained `other` from an origin that it trusts.
     fn accepts_keys_of(&self, other: &Self) -> bool {
         self.is_of_domain(other)
             && self.first_epoch() == other.first_epoch()
@@ -96,12 +96,15 @@ impl Keyring {
         has_keys && self.sources.iter().all(has_source)
     }
 
-    /// Merges the sources and signing keys of both keyrings. Returns `None` if they conflict: they differ in domain or
-    /// cipher suite, in the public key of an epoch, or in the id key of a source.
+    /// Merges the sources and signing keys of both keyrings. Returns `None` if the keyrings disagree on the domain, the
+    /// cipher suite, an epoch's public key or a source's id key.
     ///
-    /// The wraps of two unsigned keyrings are combined. Otherwise this keyring's wraps are kept, unless `other` has a
-    /// later revision by the same authority or a successor. If this keyring is unsigned, the result is signed only if
-    /// `other` has certificates for its authority.
+    /// The result's wraps and signature depend on which keyrings are signed:
+    ///
+    /// - If neither is signed, their wraps are combined.
+    /// - If `self` is signed, its wraps are kept unless `other` is a later revision. That revision must be signed by
+    ///   the same authority or a successor.
+    /// - If only `other` is signed, its wraps and signature are adopted only if it has certificates for its authority.
     pub fn merged_with(&self, other: &Self) -> Option<Self> {
         let mut merged = if self.signature.is_none() && other.signature.is_none() {
             Self { epochs: self.pooled_epochs(other)?, ..self.without_sources() }

@@ -1,9 +1,10 @@
-//! Signed keyrings, in which the holder of a recovery key can replace the list of recovery keys and endorse the signing
-//! keys of sources.
+//! Signed keyrings. The signature lets the holder of a recovery key replace the list of recovery keys, and endorse the
+//! signing keys of sources.
 //!
-//! The *authority* is a signing key that is derived from an epoch's private key. A certified keyring (format version 3)
-//! uses the newest epoch, and other keyrings use the first. Every holder of a recovery key can therefore derive the
-//! authority, to sign or to check a signature without trusting anything that the keyring states.
+//! The key that signs is the *authority*. It is derived from an epoch's private key, so every holder of a recovery key
+//! can derive it. The holder can then sign, or check a signature without trusting anything that the keyring states.
+//!
+//! A certified keyring (format version 3) derives its authority from the newest epoch. Other keyrings use the first.
 
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;

@@ -1,9 +1,13 @@
-//! Certified keyrings, in which a revocation starts a new epoch with a new authority.
+//! Certified keyrings, in which revoking a recovery key starts a new epoch with a new authority.
 //!
-//! ```text
-//!   epoch 1 ─certifies─► authority 1 ─certifies─► epoch 2, authority 2 ─certifies─► …      checked without a key
-//!   epoch 1 ◄─decrypts── … ◄─decrypts── newest epoch ◄─decrypts── recipient ◄─unwraps── recovery key
-//! ```
+//! A certificate chain lets anyone verify the current authority without a secret. The first epoch's private key
+//! certifies the first authority. Each authority then certifies the next epoch and that epoch's authority.
+//!
+//! A current recovery key can decrypt all epochs:
+//!
+//! 1. The recovery key unwraps its *recipient*, a key pair that the keyring stores for it.
+//! 2. The recipient decrypts the newest epoch's private key.
+//! 3. Each epoch's private key decrypts that of the previous epoch.
 
 use serde::{Deserialize, Serialize};
 

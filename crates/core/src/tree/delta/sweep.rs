@@ -1,9 +1,11 @@
-//! Sweeps: changes to the same columns of nearly every record of a leaf.
+//! Sweeps, which keep a leaf's delta small when nearly every record changes in the same way.
 //!
 //! Examples are a dropped column, a column added with a constant default, and a date that an application sets in all
-//! rows. A delta stores each such change as one operation on all records of its base leaf, and individual records then
-//! store only how they differ from the result. Only classes with keys have sweeps, because in a keyless class a changed
-//! record is a different record.
+//! rows. A *sweep* stores such a change once, as an operation on every record of the leaf's earlier version. For each
+//! individual record, the delta then stores only what still differs after the sweep.
+//!
+//! Only classes with keys have sweeps. A record without a key is identified by its contents, so any change makes it a
+//! different record.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;

@@ -1,13 +1,13 @@
-//! Searches for one leaf or node among the full and delta forms that are stored under its hint (id prefix).
+//! Finds the leaf or inner node with a given id, and limits the work spent on that search.
 //!
-//! This module enforces the limits of a search. The search is depth-first: it loads a form and, for a delta, searches
-//! for the base recursively. The decoded leaf or node is passed to the caller, and released before the next form is
-//! loaded.
+//! Packs index leaves and nodes only by *hint*, a prefix of the id, so several stored forms may match. The search tries
+//! them depth-first:
 //!
-//! ```text
-//!   id ──► places ──► form ── full ─────────────────────────────► part ──► its id? ──► found
-//!                       └─── delta ──► places of its base ──► … ──► part ──apply──┘
-//! ```
+//! 1. Load the next form that is stored under the hint.
+//! 2. If it is a full form, decode it. If it is a delta, search recursively for the version that it is based on, and
+//!    apply the delta to that version.
+//! 3. Pass the resulting leaf or node to the caller, which ends the search if the id matches.
+//! 4. Otherwise release the result, and go back to step 1.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,7 +1,9 @@
 //! The content of one simulated file, and the effects of a crash on it.
 //!
-//! Tracks how the content that the process sees differs from the durable content: the bytes beyond the synced length,
-//! and the old content of each sector within the synced length that was overwritten since the last sync.
+//! A crash can undo whatever was written since the last sync. To simulate that, this module tracks:
+//!
+//! - which bytes were appended since the last sync;
+//! - the old content of each synced sector that has been overwritten since the last sync.
 
 use std::collections::BTreeMap;
 

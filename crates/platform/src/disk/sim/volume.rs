@@ -1,7 +1,7 @@
-//! The directory tree of a simulated volume, in its visible and its durable state.
+//! The directory tree of a simulated volume: what a process sees, and what is sure to survive a crash.
 //!
-//! Each directory has a list of unsynced changes, each an atomic *step*. Applying the steps in order to the durable
-//! entries gives the entries that a process sees.
+//! Each directory has its durable entries, and a list of the changes since its last sync. Each change is atomic, and is
+//! called a *step*. Applying the steps in order to the durable entries gives the entries that a process sees.
 
 use std::collections::BTreeMap;
 use std::io;

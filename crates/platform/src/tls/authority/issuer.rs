@@ -1,8 +1,8 @@
 //! An issuer: the intermediate certificate authority (CA) of one member. It signs short-lived certificates, and never
 //! another CA.
 //!
-//! The issuer's SPIFFE id contains the member's id. Putting that SPIFFE id on the deny-list rejects every certificate
-//! that the member has signed.
+//! The issuer's SPIFFE id (the name in its certificate) contains the member's id. To revoke every certificate that a
+//! member has signed, put that SPIFFE id on the deny-list.
 
 use std::fmt;
 use std::time::Duration;

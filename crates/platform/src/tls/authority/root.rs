@@ -1,7 +1,7 @@
-//! The root certificate authority of a trust domain, which signs only issuers.
+//! The root certificate authority of a trust domain (an organisation's namespace of identities). It signs only issuers.
 //!
-//! Its key is needed only to sign or renew issuers and its own certificate. The root certificate is the trust anchor,
-//! and a join token contains its hash.
+//! The root's key is needed only to sign or renew an issuer or the root's own certificate. The root certificate is the
+//! trust anchor against which peers are verified. A new host recognises it by its hash, which is in the join token.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,9 +1,10 @@
-//! The certificate authorities that are trusted for third-party servers, read from an operator's CA file.
+//! The certificate authorities (CAs) that are trusted for third-party servers, read from an operator's CA file.
 //!
-//! Chains are verified by rustls's webpki. It rejects some certificates that PostgreSQL's clients accept, so those are
-//! checked here by the simplest safe rule. A server certificate that is itself in the CA file needs no signature. A
-//! server certificate that is X.509 version 1, or is marked as a CA, must be signed directly by an authority in the
-//! file.
+//! Certificate chains are normally verified by webpki, the library that rustls uses. webpki rejects some server
+//! certificates that PostgreSQL's clients accept. This module checks those itself, by the simplest safe rules:
+//!
+//! - A server certificate that is itself in the CA file is trusted without a signature check.
+//! - A server certificate that is X.509 version 1, or is marked as a CA, must be signed directly by a CA in the file.
 
 use rustls::RootCertStore;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;

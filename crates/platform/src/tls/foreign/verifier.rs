@@ -1,7 +1,9 @@
-//! Verifies a third-party server's certificate during the handshake, at the level that the operator chose.
+//! Verifies a third-party server's certificate during the handshake, as strictly as the operator chose.
 //!
-//! At every level, the server must hold the key of the certificate that it presents. Password authentication is bound
-//! to that certificate ([`server_end_point`](super::server_end_point)), and could otherwise be relayed by an attacker.
+//! Even at the least strict level, the server must prove that it holds the private key of its certificate. The reason
+//! is that password authentication is tied to that certificate by channel binding
+//! ([`server_end_point`](super::server_end_point)). Without the proof, an attacker could present the real server's
+//! certificate and relay the authentication to that server.
 
 use std::net::IpAddr;
 

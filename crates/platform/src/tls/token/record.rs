@@ -1,7 +1,8 @@
-//! The coordinator's record of a join token, and the check of a join attempt.
+//! The coordinator's record of a join token, against which it checks a host's attempt to join.
 //!
-//! The check is a pure function of the record, the claim and the time. The code that stores the records enforces single
-//! use. The token can't be reconstructed from its record.
+//! The check is a pure function of the record, the time, and what the host presents: the token's secret, and the host's
+//! role, region and name. It does not detect a second use of the token; the code that stores the records does that.
+//! The token can't be reconstructed from its record.
 
 use std::fmt;
 use std::str::FromStr;

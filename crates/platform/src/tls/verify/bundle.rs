@@ -1,8 +1,10 @@
-//! The trusted roots, in one bundle for each trust domain.
+//! The root certificates against which peers are verified.
 //!
-//! A root is trusted only for names in its own trust domain. A connection's bundle is therefore chosen by the expected
-//! trust domain before any certificate is examined, and bundles are never mixed. A trust domain has two roots during a
-//! root rotation.
+//! A *trust domain* is an organisation's namespace of identities, and its *bundle* is the set of its roots. A bundle
+//! has two roots while one is replacing the other.
+//!
+//! A root is trusted only for names in its own trust domain, so bundles are never mixed. A connection uses the bundle
+//! of the trust domain to which the peer is expected to belong. That choice is made before any certificate is examined.
 
 use std::collections::BTreeMap;
 use std::fmt;
