@@ -1,4 +1,4 @@
-"""Compares backups, restores, search and diff with an earlier release. Both programs read the same database, in turn."""
+"""Compares backups, restores, search and diff with an earlier release. Both read the same database, in turn."""
 
 from corpus import LIVE
 from figures import Figure, ratio_to_best_peer
