@@ -15,6 +15,7 @@ pub mod progress;
 pub mod spill;
 pub mod caveats;
 pub mod recovery_set;
+pub(crate) mod naming;
 pub mod view;
 pub(crate) mod values;
 pub(crate) mod field;

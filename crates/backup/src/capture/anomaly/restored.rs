@@ -14,9 +14,10 @@ use strongroom_core::record::{ClassSchema, KeyPlan};
 
 use super::CachedClass;
 use super::history::Measure;
-use super::rules::{ClassRules, is_stamp_name};
+use super::rules::ClassRules;
 use super::values::{BLANK, ColumnValue, FieldName, digest, member_digest};
 use crate::repair::partial::{Action, Plan, PlannedClass, Triple};
+use crate::snapshot::naming::is_stamp_name;
 use crate::snapshot::view::ViewError;
 
 const MARK_BYTES: usize = 21;
