@@ -2,6 +2,7 @@
 //! the profiles use.
 
 mod deletions;
+mod rules;
 mod versions;
 
 use strongroom_testkit::mysql::servers;

@@ -200,7 +200,8 @@ fn known_profiles_are_listed_and_printed_to_be_changed() {
             "nautobot",
             "netbox",
             "openmetadata",
-            "servicenow"
+            "servicenow",
+            "snipe-it"
         ]
     );
     let text = place.run(&["profile", "show", "netbox"]).done().out;

@@ -36,7 +36,7 @@ pub struct KnownProfile {
     pub text: &'static str,
 }
 
-const KNOWN: [KnownProfile; 15] = [
+const KNOWN: [KnownProfile; 16] = [
     KnownProfile { name: "alation", marker: "datasource", text: include_str!("../../../profiles/alation.toml") },
     KnownProfile { name: "atlas", marker: "atlas_typedef", text: include_str!("../../../profiles/atlas.toml") },
     KnownProfile { name: "axon", marker: "SYSTEM_INTERFACE", text: include_str!("../../../profiles/axon.toml") },
@@ -64,6 +64,7 @@ const KNOWN: [KnownProfile; 15] = [
         text: include_str!("../../../profiles/openmetadata.toml"),
     },
     KnownProfile { name: "servicenow", marker: "cmdb_rel_ci", text: include_str!("../../../profiles/servicenow.toml") },
+    KnownProfile { name: "snipe-it", marker: "license_seats", text: include_str!("../../../profiles/snipe-it.toml") },
 ];
 
 impl KnownProfile {
