@@ -1,4 +1,4 @@
-//! `search`: records by name.
+//! `search`: records by name, and deleted records by any text.
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
@@ -30,7 +30,7 @@ pub(super) fn run(options: &Search, app: &App) -> Result<Exit, Failure> {
     let (what, next) = if *deleted {
         (
             "no record that was deleted before",
-            "If it was deleted after this snapshot, search without --deleted. If it has no name, give --class, and \
+            "If it was deleted after this snapshot, search without --deleted. If it has no text, give --class, and \
              its key or COLUMN=VALUE as the text.",
         )
     } else if found.classes == 0 {
@@ -70,7 +70,9 @@ fn show(app: &App, found: &SearchDocument) {
             ("none".to_owned(), String::new())
         };
         let state = it.deletion.map_or("active", Deletion::label).to_owned();
-        let cells = [record, name.unwrap_or_default(), matched, snapshot, taken, state];
+        let parents = (!it.parents.is_empty()).then(|| format!("({})", it.parents.join(", ")));
+        let name = name.into_iter().chain(parents).collect::<Vec<_>>().join(" ");
+        let cells = [record, name, matched, snapshot, taken, state];
         table.row(cells.into_iter().take(columns.len()));
     }
     output.table(&table);

@@ -86,6 +86,33 @@ fn deleted_records_are_found_with_the_last_snapshot_that_had_them() {
 }
 
 #[test]
+fn deleted_records_are_found_by_any_text_and_namesakes_have_their_parent() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    place.source(
+        "ipam",
+        "CREATE TABLE subnet (id INTEGER PRIMARY KEY, about TEXT);
+         CREATE TABLE host (id INTEGER PRIMARY KEY, subnet_id INTEGER NOT NULL REFERENCES subnet, name TEXT, note TEXT);
+         CREATE TABLE audit_log (id INTEGER PRIMARY KEY, name TEXT);
+         INSERT INTO subnet VALUES (1, 'The office net'), (2, 'Office annex');
+         INSERT INTO host VALUES (1, 1, 'gateway', 'office'), (2, 2, 'gateway', hex(zeroblob(40000)) || ' attic'),
+             (3, 2, 'printer', 'gateway');
+         INSERT INTO audit_log VALUES (1, 'office');",
+    );
+    place.run(&["backup", "ipam"]).done();
+    let change =
+        "DELETE FROM host; DELETE FROM audit_log; DELETE FROM subnet WHERE id = 1; UPDATE subnet SET about = ''";
+    place.change("ipam.db", change);
+    place.run(&["backup", "ipam"]).done();
+    let find = |text: &str| place.json(&["search", "latest", text, "--deleted"])["matches"].take();
+    assert_eq!(column(&find("office"), "selector"), ["subnet:1", "host:1", "audit_log:1"]);
+    assert_eq!(column(&find("attic"), "value"), [format!("…{} attic", "0".repeat(29))]);
+    assert_eq!(column(&find("gateway"), "column"), ["name", "name", "note"]);
+    let listed = place.run(&["search", "ipam", "gateway"]).done().out;
+    assert!(listed.contains("gateway (Subnet 1)") && listed.contains("gateway (Subnet 2)"), "{listed}");
+}
+
+#[test]
 fn selectors_take_columns_and_names_and_a_key_wins() {
     let (place, _) = room();
     for (selector, keys) in [

@@ -11,6 +11,8 @@ name = 'catalog'
 product = 'Catalog'
 [classes.dataset]
 display = ['name']
+[classes.account]
+secret = ['pin']
 [[entities]]
 label = 'entity'
 class = 'aspect'
@@ -32,6 +34,7 @@ const SCRIPT: &str = "
         state TEXT, created TEXT);
     CREATE TABLE aspect (urn TEXT NOT NULL, kind TEXT NOT NULL, body TEXT, PRIMARY KEY (urn, kind));
     CREATE TABLE link (id INTEGER PRIMARY KEY, weight INTEGER);
+    CREATE TABLE account (id INTEGER PRIMARY KEY, pin TEXT, settings TEXT);
     INSERT INTO db VALUES (1, 'sales'), (2, 'archive');
     INSERT INTO dataset VALUES (1, 1, 'orders', 'routes', 'active', '2020'), (2, 2, 'orders', 'SN-2', 'active', '2021'),
         (3, 1, 'routes', 'SN-3', 'active', '2022'), (4, 1, 'stale', 'SN-4', 'deleted', '2023');
@@ -146,4 +149,26 @@ fn a_record_without_a_name_is_found_by_its_key_or_a_column() {
     for text in ["7", "weight=30"] {
         assert_deleted(&place, &[text, "--class", "link", "--deleted"], "removed", &first);
     }
+}
+
+#[test]
+fn the_text_of_removed_and_marked_records_is_searched_without_secrets() {
+    let (place, _) = room();
+    let active = backup_after(
+        &place,
+        r#"INSERT INTO account VALUES (1, 'planted', '{"password":"planted","team":"Night shift"}');
+           UPDATE aspect SET body = '{"about":"Quarterly revenue"}' WHERE urn = 'urn:c' AND kind = 'key'"#,
+    );
+    backup_after(
+        &place,
+        r#"DELETE FROM account; UPDATE dataset SET state = 'deleted' WHERE id = 3;
+           UPDATE aspect SET body = '{"removed":true}' WHERE kind = 'status'"#,
+    );
+    assert_eq!(column(&matches(&place, &["night", "--deleted"]), "value"), ["Night shift"]);
+    place.run(&["search", "latest", "planted", "--deleted"]).ended_with(1);
+    for text in ["2022", "revenue"] {
+        assert_deleted(&place, &[text, "--deleted"], "soft_deleted", &active);
+    }
+    backup_after(&place, "DELETE FROM aspect");
+    assert_deleted(&place, &["revenue", "--deleted"], "removed", &active);
 }

@@ -14,6 +14,8 @@ mod values;
 mod count;
 mod history;
 mod judge;
+mod patterns;
+mod ordinary;
 mod damage;
 mod renumbered;
 mod evidence;

@@ -5,15 +5,17 @@
 
 use std::borrow::Cow;
 
+use serde_json::Value;
 use strongroom_connector::value_text::cell_value;
 use strongroom_core::codec::Malformed;
-use strongroom_core::profile::{ClassFacts, Profile, RecordRule, SoftDeletion};
+use strongroom_core::profile::{ClassFacts, Profile, RecordRule, Role, SoftDeletion};
 use strongroom_core::record::{Cell, CellKind, Cells, ClassSchema, Codec, Column, DynamicValue, KeySpec};
 
 use crate::snapshot::field::Field;
+use crate::snapshot::naming::is_log_name;
 pub use crate::snapshot::values::column_text;
-use crate::snapshot::values::text_of;
-use crate::snapshot::view::{ClassView, ObjectStore, ViewError};
+use crate::snapshot::values::{json_tree, text_of};
+use crate::snapshot::view::{ClassView, HIDDEN, ObjectStore, ViewError};
 
 /// Column names that usually hold a name, in lower case and without underscores. Earlier ones are shown first.
 const NAME_LIKE: [&str; 16] = [
@@ -34,6 +36,9 @@ const NAME_LIKE: [&str; 16] = [
     "serialnumber",
     "assettag",
 ];
+
+/// The characters that an excerpt has on each side of the match.
+const CONTEXT_CHARS: usize = 30;
 
 /// The columns of one class that name its records.
 #[derive(Clone, Debug)]
@@ -91,6 +96,44 @@ impl Needle {
             0 => Some(Rank::Prefix),
             _ => Some(Rank::Contains),
         }
+    }
+
+    /// The best match in a text, or among the values of a JSON document, with an excerpt around it. The placeholder
+    /// of a secret never matches.
+    #[doc(hidden)]
+    pub fn find_in(&self, text: &str) -> Option<(Rank, String)> {
+        let document = Some(text).filter(|it| it.starts_with(['{', '[', '"'])).and_then(json_tree);
+        document.map_or_else(|| self.find_in_text(text), |it| self.find_in_json(&it))
+    }
+
+    fn find_in_json(&self, value: &Value) -> Option<(Rank, String)> {
+        match value {
+            Value::String(text) => self.find_in_text(text),
+            Value::Number(number) => self.find_in_text(&number.to_string()),
+            Value::Array(items) => items.iter().filter_map(|it| self.find_in_json(it)).min(),
+            Value::Object(members) => members.values().filter_map(|it| self.find_in_json(it)).min(),
+            Value::Null | Value::Bool(_) => None,
+        }
+    }
+
+    fn find_in_text(&self, text: &str) -> Option<(Rank, String)> {
+        text.split(HIDDEN).find_map(|part| Some((self.rank(part.as_bytes())?, self.excerpt(part))))
+    }
+
+    /// The first match with its context, on one line.
+    fn excerpt(&self, text: &str) -> String {
+        let (offset, mut bytes) = (text.to_lowercase().find(&self.0).unwrap_or(0), 0);
+        // A letter may have another length in lower case.
+        let position = text.chars().position(|letter| {
+            bytes += letter.to_lowercase().map(char::len_utf8).sum::<usize>();
+            bytes > offset
+        });
+        let start = position.unwrap_or(0).saturating_sub(CONTEXT_CHARS);
+        let mut letters = text.chars().skip(start).map(|it| if it.is_control() { ' ' } else { it });
+        let mut excerpt = String::from(if start > 0 { "…" } else { "" });
+        excerpt.extend(letters.by_ref().take(self.0.chars().count() + 2 * CONTEXT_CHARS));
+        excerpt.extend(letters.next().map(|_| '…'));
+        excerpt
     }
 }
 
@@ -163,6 +206,12 @@ impl NameColumns {
     }
 }
 
+/// Whether a class is a log, by its profile or else by its name.
+#[doc(hidden)]
+pub fn is_log(class: &str, facts: &ClassFacts) -> bool {
+    facts.role == Role::History || !facts.is_known && is_log_name(class)
+}
+
 /// Whether a snapshot's record is marked as deleted.
 pub fn is_soft_deleted<S: ObjectStore>(
     rule: &SoftDeletion,
@@ -214,6 +263,15 @@ fn cell_text<'r>(codec: Codec, cell: &Cell<'r>) -> Result<Option<Cow<'r, [u8]>>,
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_match_in_a_long_text_or_a_document_is_an_excerpt() {
+        let (needle, context) = (Needle::new("köln"), "İ".repeat(29));
+        let found = needle.find_in(&format!("{context}{context}\nKöln {context}{context}"));
+        assert_eq!(found, Some((Rank::Contains, format!("…{context} Köln {context}…"))));
+        assert_eq!(needle.find_in(r#"{"a":["in Köln","K\u00f6ln"]}"#), Some((Rank::Equal, "Köln".to_owned())));
+        assert_eq!((needle.find_in(r#"{"köln":1}"#), Needle::new("hidden").find_in(HIDDEN)), (None, None));
+    }
 
     #[test]
     fn matches_ignore_case_and_are_ranked() {

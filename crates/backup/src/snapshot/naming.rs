@@ -6,21 +6,11 @@ use strongroom_core::profile::unqualified;
 const LOG_WORDS: [&str; 11] =
     ["log", "auditlog", "changelog", "syslog", "audit", "trail", "history", "event", "session", "queue", "cache"];
 
-/// A field is bookkeeping if its name has one of these words.
-const STAMP_WORDS: [&str; 12] = [
-    "seen",
-    "lastseen",
-    "updated",
-    "modified",
-    "synced",
-    "scanned",
-    "polled",
-    "discovered",
-    "heartbeat",
-    "uptime",
-    "mtime",
-    "etag",
-];
+/// A field records when a scan last found its record if its name has one of these words.
+const SIGHTING_WORDS: [&str; 6] = ["seen", "lastseen", "scanned", "polled", "discovered", "heartbeat"];
+
+/// Any other field is bookkeeping if its name has one of these words.
+const STAMP_WORDS: [&str; 6] = ["updated", "modified", "synced", "uptime", "mtime", "etag"];
 
 /// The same after the word `last`.
 const LAST_WORDS: [&str; 8] = ["update", "sync", "scan", "poll", "check", "checked", "login", "run"];
@@ -34,10 +24,15 @@ pub(crate) fn is_log_name(class: &str) -> bool {
 pub(crate) fn is_stamp_name(field: &str) -> bool {
     let words = words(field);
     field == "sys_mod_count"
-        || words.iter().any(|word| STAMP_WORDS.contains(&word.as_str()))
+        || words.iter().any(|word| STAMP_WORDS.contains(&word.as_str()) || SIGHTING_WORDS.contains(&word.as_str()))
         || words
             .windows(2)
             .any(|it| matches!(it, [last, word] if last == "last" && LAST_WORDS.contains(&word.as_str())))
+}
+
+/// Whether the name of `field` suggests the time at which a scan last found the record.
+pub(crate) fn is_sighting_name(field: &str) -> bool {
+    words(field).iter().any(|word| SIGHTING_WORDS.contains(&word.as_str()))
 }
 
 /// The lower-case words of a name in snake case or camel case, without numbers.

@@ -207,6 +207,85 @@ fn a_first_timestamp_is_a_change_of_state() {
     assert_eq!(text(&agent.after(|all| set(all, 1, &now))), "ci: name overwritten in 100 of 100");
 }
 
+fn set_each(rows: &mut [Row], column: usize, value: impl Fn(usize) -> String) {
+    rows.iter_mut().enumerate().for_each(|(id, row)| row[column] = Some(value(id)));
+}
+
+/// 60 records whose names are `value`.
+fn agent_with_names(value: impl Fn(usize) -> String) -> Agent {
+    let mut rows = rows(0..60);
+    set_each(&mut rows, 1, value);
+    let mut agent = Agent::new(Tables::with("ci", Table { rows, ..Table::keyed() }));
+    agent.backup();
+    agent
+}
+
+#[test]
+fn reported_values_are_ordinary_and_hide_no_later_overwrite() {
+    type Value = fn(usize) -> String;
+    let reports: [(Value, Value); 4] = [
+        (|_| String::new(), |id| format!("serial-{id}")),
+        (|id| (50_001 + id * 313).to_string(), |id| (50_000 + id * 313 - id * 7 % 90).to_string()),
+        (|_| "2025-11-01 08:00:00".into(), |id| format!("2025-12-20 08:{id:02}:00")),
+        (|_| "128.0.2".into(), |_| "129.0".into()),
+    ];
+    for (old, new) in reports {
+        let mut agent = agent_with_names(old);
+        assert_eq!(text(&agent.after(|all| set_each(all, 1, new))), "", "{}", new(0));
+        assert_eq!(text(&agent.after(|all| set(all, 1, "60001"))), "ci: name overwritten in 60 of 60");
+    }
+}
+
+#[test]
+fn a_first_timestamp_is_ordinary_only_with_a_cause() {
+    for (other, expected) in [("last_seen", ""), ("updated_at", "ci: name overwritten in 60 of 60")] {
+        let mut agent = agent_with_names(|_| String::new());
+        agent.tables.edit("ci", |table| table.columns.push((other.into(), Codec::Text)));
+        let found = agent.after(|all| {
+            set_each(all, 1, |id| format!("2026-01-05 12:00:{id:02}"));
+            all.iter_mut().for_each(|row| row.push(row[1].clone()));
+        });
+        assert_eq!(text(&found), expected);
+    }
+}
+
+/// Adds rows to the class `version`, which is not checked.
+fn add_versions(agent: &mut Agent, versions: impl IntoIterator<Item = (usize, String)>) {
+    agent.set_thresholds(&["version:off"]);
+    let rows = versions.into_iter().map(|(id, name)| vec![Some(id.to_string()), Some(name), None, None]);
+    agent.tables.tables.lock().unwrap().entry("version".into()).or_insert_with(Table::keyed).rows.extend(rows);
+}
+
+#[test]
+fn pointers_may_move_to_their_own_new_rows_but_not_back() {
+    let mut agent = agent_with_names(|id| (1000 + id).to_string());
+    for first in [1000, 2000] {
+        add_versions(&mut agent, (0..60).map(|id| (first + id, id.to_string())));
+        assert_eq!(text(&agent.after(|all| set_each(all, 1, |id| (first + id).to_string()))), "");
+    }
+    assert!(agent.after(|all| set_each(all, 1, |id| (1000 + id).to_string())).is_suspect());
+}
+
+#[test]
+fn records_may_be_replaced_for_a_later_version() {
+    let mut agent = agent_with_names(|_| "0".into());
+    for (key, version, is_suspect) in [(0, "128.0", false), (1000, "129.0", false), (2000, "unknown", true)] {
+        add_versions(&mut agent, [(key, version.to_owned())]);
+        let found = agent.after(|all| {
+            set_each(all, 0, |id| (key + id).to_string());
+            set(all, 1, &key.to_string());
+        });
+        assert_eq!(found.is_suspect(), is_suspect, "{version}");
+    }
+}
+
+#[test]
+fn a_flood_that_nearly_doubles_a_small_class_is_suspect() {
+    for (before, expected) in [(36, "ci: 30 added to 36"), (5, ""), (60, "")] {
+        assert_eq!(text(&Agent::with_records(before).after(|all| *all = rows(0..before + 30))), expected);
+    }
+}
+
 #[test]
 fn a_source_threshold_overrides_the_profile_which_overrides_the_defaults() {
     let mut agent = Agent::with_records(1000);

@@ -1,4 +1,4 @@
-//! Finds records by name, in one snapshot or among those that have been deleted before it.
+//! Finds records by name in one snapshot, or by any text among those that have been deleted before it.
 //!
 //! There is no index: a search reads the classes that have name columns. A search for deleted records reads the classes
 //! that have a deletion flag, and what differs between neighbouring snapshots.
@@ -6,6 +6,7 @@
 mod deleted;
 mod last_active;
 mod matcher;
+mod parents;
 mod ranking;
 
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use strongroom_core::profile::Tier;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
+use strongroom_repository::decryptor::OpenSnapshot;
 use strongroom_repository::store::DepotStore;
 
 use self::deleted::DeletedSearch;
@@ -33,13 +35,14 @@ use crate::Client;
 use crate::installation::observer::Operation;
 use crate::read::reader::SnapshotReader;
 use crate::read::record_names::class_failure;
+use crate::read::secret_columns;
 use crate::read::upload_route::UploadRoute;
 
 /// What to search for.
 pub struct SearchRequest<'a> {
     /// The snapshot's selector.
     pub snapshot: &'a str,
-    /// A part of a name, in any case. With `class`, also a key or `COLUMN=VALUE`.
+    /// A part of a name or of any text of a deleted record, in any case. With `class`, also a key or `COLUMN=VALUE`.
     pub text: &'a str,
     /// Search only this class.
     pub class: Option<&'a str>,
@@ -61,7 +64,7 @@ pub struct SearchDocument {
     pub target: Option<String>,
     /// Whether the matches are deleted records.
     pub deleted: bool,
-    /// The best matches: equal names, then names that start with the text, then the rest.
+    /// The best matches: equal names, then names that start with the text, then other names, then other text.
     pub matches: Vec<Match>,
     /// The number of all matches.
     pub total: u64,
@@ -89,6 +92,15 @@ pub struct Match {
     /// Whether it may be such a part.
     #[serde(skip)]
     is_part: bool,
+    /// For a deleted record with namesakes, the records that it refers to and that tell it from them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub parents: Vec<String>,
+    #[serde(skip)]
+    references: Vec<parents::Parent>,
+    /// For a match outside the names, the size of its class. Objects are usually fewer than their parts.
+    #[serde(skip)]
+    class_records: u64,
     #[serde(skip)]
     upload: Option<UploadRoute>,
     /// Its canonical bytes.
@@ -101,7 +113,7 @@ pub struct Match {
     group: Option<EntityName>,
     /// The column that matches.
     pub column: String,
-    /// The value of that column.
+    /// The value of that column; an excerpt if it is a long text or a JSON document.
     pub value: String,
     /// The snapshot that has it; for a deleted record, the last one in which it was active.
     pub snapshot: SnapshotId,
@@ -126,7 +138,25 @@ pub struct Match {
 }
 
 /// How good a match is, the best first.
-type Order = (Rank, Basis, Tier);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Order {
+    scope: Scope,
+    rank: Rank,
+    basis: Basis,
+    tier: Tier,
+}
+
+/// Where a match is, the most significant first. All but `Name` apply only to deleted records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope {
+    Name,
+    /// The name of a record that was collected automatically.
+    DiscoveredName,
+    Text,
+    /// The text of a part of an entity, or of a record without a key.
+    PartText,
+    Log,
+}
 
 /// What a text has matched, the most significant first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -134,6 +164,7 @@ enum Basis {
     Key,
     Name,
     OtherColumn,
+    Text,
 }
 
 /// What the selected snapshot has in place of a deleted record.
@@ -213,7 +244,8 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
     let _tracker = client.track(Operation::Query, format!("searching {source}"), &progress);
     let only = request.class.map(|name| class_failure(view.class(name))).transpose()?.map(|class| class.name());
     let profile = current_profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
-    let query = Query::new(request.text.trim(), only, profile);
+    let secrets = request.deleted.then(|| secret_columns::of(&reader, &selected)).transpose()?;
+    let query = Query::new(request.text.trim(), only, profile, secrets.as_ref());
     let (classes, mut best) = (query.classes(&view, head)?, Best::new(request.limit));
     if request.deleted {
         let (mut deleted, mut later) = (DeletedSearch::new(&query, &classes, &mut best), None);
@@ -231,13 +263,7 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
         }
     }
     let (mut matches, total) = best.finish();
-    let mut earlier = manifests.before(head.source, head.sequence);
-    while matches.iter().any(|it| !it.active)
-        && let Some(manifest) = earlier.next().transpose()?
-    {
-        last_active::rewind(&query, &mut matches, manifest.head(), || open(manifest))?;
-    }
-    ranking::sort(&mut matches);
+    complete(&query, &reader, &selected, &open, &mut matches)?;
     for found in &mut matches {
         found.upload = UploadRoute::of(client, &selected.body.engine);
     }
@@ -265,9 +291,46 @@ pub fn search_with_deleted(client: &Client, request: &SearchRequest<'_>) -> Resu
     found.deleted = found.total == 0 && deleted.total > 0;
     found.total += deleted.total;
     found.matches.extend(deleted.matches);
-    found.matches.sort_by_key(|it| (it.order.0, it.deletion.is_some()));
+    found.matches.sort_by_key(|it| match it.order.scope {
+        Scope::Name => (false, Some(it.order.rank), it.deletion.is_some()),
+        _ => (true, None, true),
+    });
     found.matches.truncate(if request.limit == 0 { usize::MAX } else { request.limit });
     Ok(found)
+}
+
+/// Reads what the matches need from earlier snapshots, and puts them in their final order.
+fn complete(
+    query: &Query<'_>,
+    reader: &SnapshotReader,
+    selected: &OpenSnapshot,
+    open: &dyn Fn(&VerifiedManifest) -> Result<OpenSnapshot, Failure>,
+    matches: &mut [Match],
+) -> Result<(), Failure> {
+    let (manifests, head) = (reader.manifests(), selected.manifest.head());
+    let mut earlier = manifests.before(head.source, head.sequence);
+    while matches.iter().any(|it| !it.active)
+        && let Some(manifest) = earlier.next().transpose()?
+    {
+        last_active::rewind(query, matches, manifest.head(), || open(manifest))?;
+    }
+    ranking::sort(matches);
+    let Some(secrets) = query.secrets else { return Ok(()) };
+    let mut wanted = parents::sequences(matches);
+    if wanted.remove(&head.sequence) {
+        parents::read(selected, secrets, matches)?;
+    }
+    let mut earlier = manifests.before(head.source, head.sequence);
+    while !wanted.is_empty()
+        && let Some(manifest) = earlier.next().transpose()?
+    {
+        if wanted.remove(&manifest.head().sequence) {
+            parents::read(&open(manifest)?, secrets, matches)?;
+        }
+    }
+    parents::distinguish(matches);
+    parents::lead_with_object(matches);
+    Ok(())
 }
 
 /// Fills in `part_of`.

@@ -1,4 +1,5 @@
-//! Finds the anomalies of one class: counts its changes, discounts repairs and restores, and judges the rest.
+//! Finds the anomalies of one class: counts its changes, discounts repairs, restores and ordinary work, and judges the
+//! rest.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +8,7 @@ use super::damage::DamagedRecords;
 use super::evidence::Sample;
 use super::history::Measure;
 use super::judge::{Judge, Judgement};
+use super::ordinary::{OrdinaryWork, Snapshots};
 use super::restored::RestoreWatch;
 use super::values::FieldName;
 use crate::capture::comparison::{Anomaly, AnomalyKind};
@@ -18,6 +20,7 @@ const SUBSETS_MAX: usize = 8;
 
 pub(super) struct ClassCheck<'a> {
     pub pair: ClassPair<'a>,
+    pub snapshots: Snapshots<'a>,
     /// The exact numbers of records, if the capture was incremental.
     pub captured: Option<Counters>,
     /// The restores since the previous backup.
@@ -42,6 +45,7 @@ impl ClassCheck<'_> {
             counts = self.pair.count(false)?;
         }
         let mut numbers = self.numbers(&counts);
+        let ordinary = self.discount_ordinary(&counts, &mut numbers)?;
         let mut suspects = if counts.step == 1 { self.suspects(&numbers)? } else { Numbers::new() };
         if !suspects.is_empty() && !self.open.is_empty() {
             self.discount_repairs(&counts, &mut numbers)?;
@@ -62,7 +66,7 @@ impl ClassCheck<'_> {
             anomalies.push((anomaly, sample));
         }
         let totals = self.captured.unwrap_or(counts.totals);
-        Ok(ClassResult { totals, counts: numbers.into_iter().collect(), anomalies })
+        Ok(ClassResult { totals, counts: numbers.into_iter().chain(ordinary).collect(), anomalies })
     }
 
     fn judge(&self) -> Judge<'_> {
@@ -84,6 +88,7 @@ impl ClassCheck<'_> {
             judge.limit(&measure).is_some() && judge.judge(&measure, resolution) == Judgement::Suspect
         });
         let mut numbers = self.numbers(counts);
+        self.discount_ordinary(counts, &mut numbers)?;
         // If the sample has far fewer changes than chance explains, it skipped a run of them, in any field.
         let shortfall = changed.saturating_sub(counts.totals.changed * counts.step);
         let skipped = if shortfall > 3 * (changed * counts.step).isqrt() + changed / 16 { shortfall } else { 0 };
@@ -118,6 +123,31 @@ impl ClassCheck<'_> {
             }
         }
         numbers
+    }
+
+    /// Subtracts ordinary work from the numbers that reach a default threshold, and returns it by field.
+    fn discount_ordinary(&self, counts: &Counts, numbers: &mut Numbers) -> Result<Numbers, ViewError> {
+        let (judge, mut ordinary) = (self.judge(), Numbers::new());
+        let Some(new) = self.pair.new else { return Ok(ordinary) };
+        let work = OrdinaryWork { pair: &self.pair, new, snapshots: self.snapshots };
+        for (measure, count) in counts.measures.iter().filter(|(measure, _)| judge.limit(measure).is_none()) {
+            let Some(number) = numbers.get_mut(measure) else { continue };
+            // Replacements are paired only after an exact count.
+            if judge.judge(measure, *number) == Judgement::Routine || counts.step > 1 && measure.field().is_none() {
+                continue;
+            }
+            let records = work.records(measure, count)?;
+            if records == 0 {
+                continue;
+            }
+            *number = count.records.saturating_sub(records).min(*number);
+            if let Some(field) = measure.field() {
+                ordinary.insert(Measure::Ordinary(field.clone()), records);
+            } else if judge.limit(&Measure::Added).is_none() {
+                numbers.entry(Measure::Added).and_modify(|added| *added = added.saturating_sub(records));
+            }
+        }
+        Ok(ordinary)
     }
 
     fn discount_repairs(&self, counts: &Counts, numbers: &mut Numbers) -> Result<(), ViewError> {
@@ -179,6 +209,7 @@ impl ClassCheck<'_> {
             Measure::SoftDeleted(_) => Some(AnomalyKind::SoftDeleted),
             Measure::Blanked(field) => is_blanked(field).then_some(AnomalyKind::Blanked),
             Measure::Changed(field) => (!is_blanked(field)).then_some(AnomalyKind::Overwritten),
+            Measure::Ordinary(_) => None,
         }
     }
 

@@ -9,7 +9,7 @@ use strongroom_core::tree::diff::{Change, diff_stretch, differing_leaves};
 use super::history::{History, MEASURES_MAX, Measure, Period};
 use super::rules::{ClassRules, Counted};
 use super::values::{BLANK, ColumnValue, FieldName, Object, cells, is_blank_member};
-use super::{CachedClass, DAY_US, scale};
+use super::{CachedClass, scale};
 use crate::snapshot::cache::SnapshotCache;
 use crate::snapshot::field::Field;
 use crate::snapshot::tree_builder::Counters;
@@ -120,10 +120,9 @@ impl ClassPair<'_> {
         Some(FieldName::new(&new.schema().column_ignoring_case(steps.next()?)?.name, steps.next()))
     }
 
-    /// Whether a value is a time within the period. A day on each side allows for dates and for local time.
+    /// Whether a value is a time within the period.
     fn is_current_time(&self, value: ColumnValue<'_>) -> bool {
-        let current = self.period.from.0.saturating_sub(DAY_US)..=self.period.until.0.saturating_add(DAY_US);
-        value.cell.and_then(|cell| cell.wall_time(value.codec)).is_some_and(|time| current.contains(&time.0))
+        value.cell.and_then(|cell| cell.wall_time(value.codec)).is_some_and(|time| self.period.is_current(time))
     }
 }
 

@@ -29,6 +29,8 @@ pub(super) enum Measure {
     Blanked(FieldName),
     /// Includes the blanked values.
     Changed(FieldName),
+    /// Changes that were recognised as ordinary work. They are never judged, and raise no limit.
+    Ordinary(FieldName),
 }
 
 impl Measure {
@@ -51,6 +53,13 @@ pub(super) struct Period {
     pub backups: u64,
 }
 
+impl Period {
+    /// Whether a time is within the period. A day on each side allows for dates and for local time.
+    pub(super) fn is_current(self, time: WallTime) -> bool {
+        (self.from.0.saturating_sub(DAY_US)..=self.until.0.saturating_add(DAY_US)).contains(&time.0)
+    }
+}
+
 /// A week's number since 1970, its largest count, and the sum of its counts.
 type Week = (i64, u64, u64);
 
@@ -70,6 +79,12 @@ impl History {
     pub(super) fn expected(&self, measure: &Measure, period: Period) -> u64 {
         let peak = self.weeks(measure).iter().map(|(_, peak, _)| *peak).max().unwrap_or(0);
         peak.saturating_add(self.backlog(measure, period))
+    }
+
+    /// In how many records a field routinely changes, including recognised ordinary work.
+    pub(super) fn churn(&self, field: &FieldName, period: Period) -> u64 {
+        let ordinary = self.expected(&Measure::Ordinary(field.clone()), period);
+        self.expected(&Measure::Changed(field.clone()), period).saturating_add(ordinary)
     }
 
     /// What accumulates at the average rate after the first day of a period.

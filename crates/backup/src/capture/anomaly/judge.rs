@@ -9,7 +9,7 @@ use super::threshold::{Check, Limit};
 use super::values::FieldName;
 
 /// Up to this multiple of the largest routine count is routine.
-const ROUTINE_FACTOR: u64 = 2;
+pub(super) const ROUTINE_FACTOR: u64 = 2;
 
 /// From this multiple on, a count is an outlier, for which lower thresholds apply.
 const OUTLIER_FACTOR: u64 = 10;
@@ -29,6 +29,10 @@ const LOST: Defaults =
 const CHANGED: Defaults =
     Defaults { always: &[(50, 10), (20, 20), (10, 30)], established: &[(20, 5)], outlier: &[(100, 2), (5000, 0)] };
 const ADDED: Defaults = Defaults { always: &[(100, 50), (50, 100)], established: &[(50, 20)], outlier: &[(1000, 10)] };
+
+/// For a class with at least `FILLED_RECORDS_MIN` records. A smaller one often doubles in ordinary use.
+const ADDED_TO_FILLED: Defaults = Defaults { always: &[(100, 50), (25, 75)], ..ADDED };
+const FILLED_RECORDS_MIN: u64 = 20;
 
 /// The compared backups that the lower thresholds need.
 const BACKUPS_MIN: u64 = 7;
@@ -85,6 +89,7 @@ impl Judge<'_> {
             return Judgement::Routine;
         }
         let defaults = match measure {
+            Measure::Added if self.total >= FILLED_RECORDS_MIN => ADDED_TO_FILLED,
             Measure::Added => ADDED,
             Measure::Changed(_) => CHANGED,
             _ => LOST,

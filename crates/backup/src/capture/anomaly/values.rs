@@ -2,10 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use strongroom_connector::value_text::cell_value;
 use strongroom_core::digest::IdFunctions;
-use strongroom_core::record::{Cell, CellKind, Cells, Codec, Column, DynamicValue};
+use strongroom_core::record::{Cell, CellKind, Cells, Codec, Column, ColumnId, DynamicValue};
+use strongroom_core::time::WallTime;
 
 use super::CachedClass;
+use crate::snapshot::values::text_of;
 
 /// Longer values are compared as a whole.
 const JSON_BYTES_MAX: u64 = 256 << 10;
@@ -29,6 +32,14 @@ impl FieldName {
 
     pub(super) fn text(&self) -> String {
         self.member.as_ref().map_or_else(|| self.column.clone(), |member| format!("{}.{member}", self.column))
+    }
+
+    /// Its value in a record; `None` if that is blank, binary or large.
+    pub(super) fn value(&self, class: &CachedClass<'_>, record: &[u8]) -> Option<String> {
+        let value = ColumnValue::of(class.schema().column_named(&self.column)?, record);
+        let Some(member) = &self.member else { return value.text() };
+        let member = value.object(Some(class))?.remove(member).filter(|it| !is_blank_member(Some(it)))?;
+        Some(member.as_str().map_or_else(|| member.to_string(), str::to_owned))
     }
 
     /// The digest of its value in a record.
@@ -70,6 +81,12 @@ impl<'a> ColumnValue<'a> {
         self.cell.is_none() || matches!(self.inline_text(), Some(b"" | b"{}" | b"[]" | b"null" | b"\"\""))
     }
 
+    /// Its text; `None` if it is blank, binary or large.
+    pub(super) fn text(self) -> Option<String> {
+        let cell = self.cell.filter(|cell| !self.is_blank() && matches!(cell.blob(), Ok(None)))?;
+        text_of(cell_value(self.codec, &cell).ok()?)
+    }
+
     /// The JSON object that it holds. A large value is read from `class`.
     pub(super) fn object(self, class: Option<&CachedClass<'_>>) -> Option<Object> {
         let cell = self.cell?;
@@ -87,6 +104,21 @@ impl<'a> ColumnValue<'a> {
         let Some(cell) = self.cell.filter(|_| !self.is_blank()) else { return BLANK };
         let blob = cell.blob().ok().flatten().map_or_else(|| ids.blob(cell.bytes), |(blob, _)| blob);
         digest(ids, &[blob.as_bytes()])
+    }
+}
+
+/// A time in ISO 8601, or in seconds, milliseconds, microseconds or nanoseconds since 1970.
+pub(super) fn time_of(text: &str) -> Option<WallTime> {
+    let whole = text.split('.').next()?;
+    match (whole.parse::<i64>(), whole.len()) {
+        (Ok(seconds), 10) => Some(WallTime(seconds * 1_000_000)),
+        (Ok(millis), 13) => Some(WallTime(millis * 1000)),
+        (Ok(micros), 16) => Some(WallTime(micros)),
+        (Ok(nanos), 19) => Some(WallTime(nanos / 1000)),
+        (Ok(_), _) => None,
+        (Err(_), _) => {
+            Cell { column: ColumnId(1), kind: CellKind::Text, bytes: text.as_bytes() }.wall_time(Codec::Text)
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Finds deleted records: those that are marked as deleted, are gone, or have lost their key to another record.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use strongroom_backup::snapshot::identity::Likeness;
 use strongroom_backup::snapshot::progress::Progress;
@@ -12,6 +12,13 @@ use super::matcher::{ClassMatcher, Query};
 use super::ranking::Best;
 use super::{Basis, Deletion, Match};
 
+/// A record that is marked as deleted.
+enum Marked {
+    Match(Box<Match>),
+    /// A group's name and the record with its flag. Another record of the group may match.
+    Group(String, Vec<u8>),
+}
+
 /// A search for deleted records, from the newest snapshot to the oldest.
 pub(super) struct DeletedSearch<'a, 'v> {
     query: &'a Query<'v>,
@@ -19,19 +26,41 @@ pub(super) struct DeletedSearch<'a, 'v> {
     selected: &'a [ClassMatcher<'v>],
     /// The records that have matched, so that only the last deletion of each is reported.
     seen: HashSet<(String, Option<String>, String)>,
+    /// Those that are marked as deleted, and match outside their names. The mark may have changed the name.
+    marked: HashSet<(String, Option<String>)>,
     best: &'a mut Best,
 }
 
 impl<'a, 'v> DeletedSearch<'a, 'v> {
     pub(super) fn new(query: &'a Query<'v>, selected: &'a [ClassMatcher<'v>], best: &'a mut Best) -> Self {
-        Self { query, selected, seen: HashSet::new(), best }
+        Self { query, selected, seen: HashSet::new(), marked: HashSet::new(), best }
     }
 
     /// Adds the matching records that the selected snapshot marks as deleted.
     pub(super) fn add_marked(&mut self) -> Result<(), Failure> {
         for it in self.selected.iter().filter(|it| it.flag.is_some()) {
-            let select = |record: &[u8]| Ok(it.matching(record)?.filter(|found| !found.active));
-            it.class.scan(select, |found| self.add(found)).attempt(|| format!("can't search {}", it.class.name()))?;
+            self.add_marked_of(it).attempt(|| format!("can't search {}", it.class.name()))?;
+        }
+        Ok(())
+    }
+
+    fn add_marked_of(&mut self, it: &ClassMatcher<'_>) -> Result<(), ViewError> {
+        let select = |record: &[u8]| {
+            if !it.is_marked(record)? {
+                return Ok(None);
+            }
+            Ok(match it.matching_deleted(record)? {
+                Some(found) => Some(Marked::Match(Box::new(found))),
+                None => it.marked_group(record)?.map(|name| Marked::Group(name, record.to_vec())),
+            })
+        };
+        let mut flags = BTreeMap::new();
+        it.class.scan(select, |marked| match marked {
+            Marked::Match(found) => self.add(*found),
+            Marked::Group(name, record) => flags.extend([(name, record)]),
+        })?;
+        for found in it.matching_groups(flags)? {
+            self.add(found);
         }
         Ok(())
     }
@@ -55,8 +84,15 @@ impl<'a, 'v> DeletedSearch<'a, 'v> {
                 continue;
             }
             let (next, mut groups, mut outcome) = (named(&next, name), Best::new(0), Ok(()));
+            let mut flags = BTreeMap::new();
             let mut examine = |old: &[u8], new: Option<&[u8]>| {
-                let Some(found) = it.matching(old)? else { return Ok(()) };
+                let found = if is_gone(&it, next, old, new)? { it.matching_deleted(old) } else { it.matching(old) }?;
+                let Some(found) = found else {
+                    if new.is_none() {
+                        flags.extend(it.marked_group(old)?.map(|name| (name, old.to_vec())));
+                    }
+                    return Ok(());
+                };
                 match (found.group.is_some(), new, next) {
                     (true, None, _) => groups.add(found),
                     (false, None, _) => self.add_unless_back(found, Deletion::Removed)?,
@@ -76,7 +112,7 @@ impl<'a, 'v> DeletedSearch<'a, 'v> {
             };
             compare(&before, &after, Some(name), progress, Some(&mut visit))
                 .and(outcome)
-                .and_then(|()| self.add_missing_groups(name, groups.finish().0))
+                .and_then(|()| self.add_missing_groups(&it, groups.finish().0, flags))
                 .attempt(|| format!("can't search {name} in snapshot {}", head.snapshot))?;
         }
         Ok(())
@@ -88,8 +124,10 @@ impl<'a, 'v> DeletedSearch<'a, 'v> {
         if let Some(class) = named(self.selected, &found.class)
             && let Some(now) = class.record_of(&found)?
         {
-            let has_value = class.matching(&now)?.is_some_and(|it| it.value == found.value);
-            let is_by_key = found.order.1 == Basis::Key;
+            let current =
+                if found.order.basis == Basis::Text { class.matching_deleted(&now) } else { class.matching(&now) }?;
+            let has_value = current.is_some_and(|it| it.value == found.value);
+            let is_by_key = found.order.basis == Basis::Key;
             deletion = match (class.likeness(&found.record, &now), event) {
                 (Likeness::Different, _) => Deletion::KeyReused,
                 (_, Deletion::SoftDeleted) if class.is_marked(&now)? => event,
@@ -104,10 +142,21 @@ impl<'a, 'v> DeletedSearch<'a, 'v> {
         Ok(())
     }
 
-    /// Adds the groups of which the selected snapshot has no record.
-    fn add_missing_groups(&mut self, class: &str, groups: Vec<Match>) -> Result<(), ViewError> {
-        let names = groups.iter().filter_map(|it| it.selector.clone()).collect();
-        let present = named(self.selected, class).map(|it| it.group_keys(&names)).transpose()?.unwrap_or_default();
+    /// Adds the groups of which the selected snapshot has no record. `flags` has the removed records that marked a
+    /// group as deleted, and don't match themselves.
+    fn add_missing_groups(
+        &mut self,
+        earlier: &ClassMatcher<'_>,
+        matches: Vec<Match>,
+        mut flags: BTreeMap<String, Vec<u8>>,
+    ) -> Result<(), ViewError> {
+        let names: BTreeSet<String> = matches.iter().filter_map(|it| it.selector.clone()).collect();
+        flags.retain(|name, _| names.contains(name));
+        // The first match of a group is kept.
+        let mut groups = earlier.matching_groups(flags)?;
+        groups.extend(matches);
+        let class = named(self.selected, earlier.class.name());
+        let present = class.map(|it| it.group_keys(&names)).transpose()?.unwrap_or_default();
         for found in
             groups.into_iter().filter(|it| it.selector.as_ref().is_some_and(|name| !present.contains_key(name)))
         {
@@ -117,10 +166,33 @@ impl<'a, 'v> DeletedSearch<'a, 'v> {
     }
 
     fn add(&mut self, found: Match) {
-        if self.seen.insert((found.class.clone(), found.selector.clone(), found.value.clone())) {
-            self.best.add(found);
+        let value = if found.group.is_some() { String::new() } else { found.value.clone() };
+        let record = (found.class.clone(), found.selector.clone());
+        let is_new = self.seen.insert((record.0.clone(), record.1.clone(), value));
+        if found.active && (is_new || found.order.basis != Basis::Text) && self.marked.remove(&record) {
+            self.best.withdraw_marked(&found);
+        } else if !is_new {
+            return;
+        } else if !found.active && found.order.basis == Basis::Text {
+            self.marked.insert(record);
         }
+        self.best.add(found);
     }
+}
+
+/// Whether a difference is a deletion, whatever the record's name. Only then is all its text searched.
+fn is_gone(
+    class: &ClassMatcher<'_>,
+    next: Option<&ClassMatcher<'_>>,
+    old: &[u8],
+    new: Option<&[u8]>,
+) -> Result<bool, ViewError> {
+    let Some(next) = next else { return Ok(new.is_none()) };
+    let Some(new) = new else {
+        // Without a key, an edit is a removal and an addition.
+        return Ok(!class.class.schema().is_keyless() || next.class.entry().records < class.class.entry().records);
+    };
+    Ok(next.likeness(old, new) == Likeness::Different || next.is_marked(new)? && !class.is_marked(old)?)
 }
 
 fn named<'a, 'v>(classes: &'a [ClassMatcher<'v>], name: &str) -> Option<&'a ClassMatcher<'v>> {

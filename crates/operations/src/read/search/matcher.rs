@@ -1,21 +1,24 @@
 //! Chooses the classes that a search reads, and matches their records against its text.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
 use strongroom_backup::snapshot::entity::{Entities, EntityName};
 use strongroom_backup::snapshot::identity::{Identity, Likeness};
-use strongroom_backup::snapshot::names::{NameColumns, Needle, Rank, column_text, is_soft_deleted};
+use strongroom_backup::snapshot::masking::rules_of;
+use strongroom_backup::snapshot::names::{NameColumns, Needle, Rank, column_text, is_log, is_soft_deleted};
 use strongroom_backup::snapshot::profile::current_profile_of;
-use strongroom_backup::snapshot::view::{ClassView, SnapshotView, ViewError, key_text};
+use strongroom_backup::snapshot::view::{ClassView, FieldValue, Fields, SnapshotView, ViewError, key_text};
 use strongroom_core::manifest::ManifestHead;
 use strongroom_core::profile::{Profile, RecordRule, Role, SoftDeletion, Tier};
+use strongroom_core::record::KeySpec;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::store::DepotStore;
 
 use super::ranking::Best;
-use super::{Basis, Deletion, Match};
+use super::{Basis, Deletion, Match, Order, Scope};
 use crate::read::qualified_names::Qualifiers;
+use crate::read::secret_columns::{ClassSecrets, SecretColumns};
 
 /// One way in which a record matches.
 struct Candidate {
@@ -37,14 +40,26 @@ pub(super) struct Query<'a> {
     only: Option<&'a str>,
     /// The selected snapshot's profile, which also applies to the earlier ones.
     profile: Option<Arc<Profile>>,
+    /// Set in a search for deleted records, which reads all their other text.
+    pub(super) secrets: Option<&'a SecretColumns>,
 }
 
 impl<'a> Query<'a> {
-    pub(super) fn new(text: &'a str, only: Option<&'a str>, profile: Option<Profile>) -> Self {
-        Self { text, needle: Needle::new(text), only, profile: profile.map(Arc::new) }
+    pub(super) fn new(
+        text: &'a str,
+        only: Option<&'a str>,
+        profile: Option<Profile>,
+        secrets: Option<&'a SecretColumns>,
+    ) -> Self {
+        let profile = match secrets {
+            Some(secrets) => secrets.extend(profile),
+            None => profile,
+        };
+        Self { text, needle: Needle::new(text), only, profile: profile.map(Arc::new), secrets }
     }
 
-    /// The requested class, or those that have name columns. Change logs and caches only repeat other records' names.
+    /// The requested class, or those that have name columns; for deleted records, all classes of data. Change logs and
+    /// caches only repeat other records' names.
     pub(super) fn classes<'v>(
         &'v self,
         view: &'v SnapshotView<'v, DepotStore>,
@@ -55,11 +70,22 @@ impl<'a> Query<'a> {
             Some(profile) => Arc::clone(profile),
             None => Arc::new(current_profile_of(view).attempt(what)?.unwrap_or_default()),
         };
+        let reads_text = self.secrets.is_some();
+        let own_rules = if reads_text { rules_of(view).attempt(what)? } else { None };
+        let own_secrets = Arc::new(SecretColumns::new(own_rules));
         let (entities, mut classes) = (Arc::new(Entities::new(view, Some(&profile))), Vec::new());
         for class in view.classes().filter(|class| self.only.is_none_or(|only| only == class.name())) {
             let (facts, names) = (profile.facts(class.name()), NameColumns::new(class.schema(), Some(&profile)));
             let is_root = facts.role != Role::History && entities.root_classes().any(|root| root == class.name());
-            if self.only.is_some() || is_root || (facts.role == Role::default() && names.is_searchable()) {
+            let is_named = is_root || facts.role == Role::Curated && names.is_searchable();
+            let is_data = matches!(facts.role, Role::Curated | Role::Discovered);
+            if self.only.is_some() || is_named || reads_text && is_data {
+                let scope = match facts.role {
+                    _ if !reads_text || is_root || self.only.is_some() => Scope::Name,
+                    _ if is_log(class.name(), &facts) => Scope::Log,
+                    Role::Discovered => Scope::DiscoveredName,
+                    _ => Scope::Name,
+                };
                 let rule = RecordRule::of(&profile.records, class.name());
                 let qualifiers = self.text.contains('.').then(|| Qualifiers::read(view, &class, &rule));
                 classes.push(ClassMatcher {
@@ -73,6 +99,10 @@ impl<'a> Query<'a> {
                     entities: Arc::clone(&entities),
                     profile: Arc::clone(&profile),
                     tier: facts.tier,
+                    scope,
+                    identity: OnceLock::new(),
+                    own_secrets: Arc::clone(&own_secrets),
+                    filters: OnceLock::new(),
                 });
             }
         }
@@ -92,6 +122,12 @@ pub(super) struct ClassMatcher<'v> {
     entities: Arc<Entities<'v, DepotStore>>,
     profile: Arc<Profile>,
     tier: Tier,
+    /// The scope of a match by name.
+    scope: Scope,
+    identity: OnceLock<Identity>,
+    /// The secrets by this snapshot's own profile, which may know columns that were dropped since.
+    own_secrets: Arc<SecretColumns>,
+    filters: OnceLock<Vec<ClassSecrets>>,
 }
 
 impl ClassMatcher<'_> {
@@ -101,13 +137,46 @@ impl ClassMatcher<'_> {
         self.candidate(record, entity.as_ref())?.map(|it| self.describe(record, entity, it)).transpose()
     }
 
+    /// The same for a deleted record, which also matches by its other text.
+    pub(super) fn matching_deleted(&self, record: &[u8]) -> Result<Option<Match>, ViewError> {
+        let entity = self.entities.name(self.class.name(), record)?;
+        let candidate = match self.candidate(record, entity.as_ref())? {
+            None => self.by_text(record)?,
+            named => named,
+        };
+        candidate.map(|it| self.describe(record, entity, it)).transpose()
+    }
+
+    /// The name of the group that a record marks as deleted, if it does.
+    pub(super) fn marked_group(&self, record: &[u8]) -> Result<Option<String>, ViewError> {
+        if !self.is_marked(record)? {
+            return Ok(None);
+        }
+        Ok(self.entities.name(self.class.name(), record)?.filter(|it| it.key.is_none()).map(|it| it.name))
+    }
+
+    /// The groups that match by any of their records. `flags` has, by group, the record that marks it as deleted,
+    /// which stands for the group.
+    pub(super) fn matching_groups(&self, mut flags: BTreeMap<String, Vec<u8>>) -> Result<Vec<Match>, ViewError> {
+        let mut matches = Vec::new();
+        for it in self.entities.named(self.class.name(), &flags.keys().cloned().collect())? {
+            if let Some(candidate) = self.by_text(&it.record)?
+                && let Some(group) = self.entities.name(self.class.name(), &it.record)?
+                && let Some(flag) = flags.remove(&group.name)
+            {
+                matches.push(self.describe(&flag, Some(group), candidate)?);
+            }
+        }
+        Ok(matches)
+    }
+
     /// Adds the matches of the whole class. Those that can't be among the best are only counted.
     pub(super) fn search(&self, best: &mut Best) -> Result<(), ViewError> {
         let cutoff = RwLock::new(best.cutoff());
         let select = |record: &[u8]| {
             let entity = self.entities.name(self.class.name(), record)?;
             let Some(candidate) = self.candidate(record, entity.as_ref())? else { return Ok(None) };
-            let order = (candidate.order.0, candidate.order.1, self.tier);
+            let order = Order { scope: self.scope, rank: candidate.order.0, basis: candidate.order.1, tier: self.tier };
             let is_outranked = cutoff.read().unwrap_or_else(PoisonError::into_inner).is_some_and(|it| order >= it);
             // The records of a group count once, which takes their descriptions.
             if is_outranked && entity.as_ref().is_none_or(|it| it.key.is_some()) {
@@ -134,9 +203,15 @@ impl ClassMatcher<'_> {
     }
 
     fn describe(&self, record: &[u8], entity: Option<EntityName>, candidate: Candidate) -> Result<Match, ViewError> {
-        let Candidate { order, column, value } = candidate;
+        let Candidate { order: (rank, basis), column, value } = candidate;
         let (class, key) = (self.class.name().to_owned(), key_text(self.class.schema(), record)?);
         let (group, is_marked) = (entity.clone().filter(|entity| entity.key.is_none()), self.is_marked(record)?);
+        let is_part = entity.is_none() && self.entities.covers(&class);
+        let scope = match basis {
+            Basis::Text if is_part || key.is_none() => self.scope.max(Scope::PartText),
+            Basis::Text => self.scope.max(Scope::Text),
+            _ => self.scope,
+        };
         Ok(Match {
             selector: group
                 .as_ref()
@@ -148,7 +223,10 @@ impl ClassMatcher<'_> {
                 .map(|it| it.name.clone())
                 .or_else(|| self.names.name(record)),
             part_of: Vec::new(),
-            is_part: entity.is_none() && self.entities.covers(&class),
+            is_part,
+            parents: Vec::new(),
+            references: Vec::new(),
+            class_records: if basis == Basis::Text { self.class.entry().records } else { 0 },
             upload: None,
             record: record.to_vec(),
             entity: entity.map(|entity| entity.label),
@@ -164,7 +242,7 @@ impl ClassMatcher<'_> {
             active: !is_marked,
             delete_extra: false,
             sequence: self.head.sequence,
-            order: (order.0, order.1, self.tier),
+            order: Order { scope, rank, basis, tier: self.tier },
         })
     }
 
@@ -179,7 +257,10 @@ impl ClassMatcher<'_> {
         Ok(key_text(schema, record)?.filter(|key| key == text).map(|key| exact("key", key)).or_else(|| {
             let (name, wanted) = text.split_once('=')?;
             let column = schema.column_ignoring_case(name)?;
-            column_text(column, record).filter(|value| value == wanted).map(|value| exact(&column.name, value))
+            let value = column_text(column, record).filter(|value| value == wanted)?;
+            let is_secret =
+                self.filters().iter().any(|it| it.hide(&column.name, &FieldValue::Text(value.clone())).is_some());
+            (!is_secret).then(|| exact(&column.name, value))
         }))
     }
 
@@ -207,6 +288,36 @@ impl ClassMatcher<'_> {
         ranked.min().map(|(rank, value)| Candidate { order: (rank, Basis::Name), column: "name".to_owned(), value })
     }
 
+    /// Matches the text of all columns, without their secrets. A record whose key is a secret can't be listed.
+    fn by_text(&self, record: &[u8]) -> Result<Option<Candidate>, ViewError> {
+        let (schema, needle) = (self.class.schema(), &self.query.needle);
+        let fields = Fields::new(schema, record, &self.class.large_values(record)?)?;
+        let candidates = fields.iter().filter_map(|(column, value)| {
+            // In JSON, the text may be written with escapes.
+            let text = text_of(value).filter(|it| it.contains('\\') || needle.rank(it.as_bytes()).is_some())?;
+            let hide = |value: FieldValue, it: &ClassSecrets| it.hide_in(&fields, column, &value).unwrap_or(value);
+            let shown = self.filters().iter().fold(FieldValue::Text(text.to_owned()), hide);
+            let (rank, value) = needle.find_in(text_of(&shown)?)?;
+            Some(Candidate { order: (rank, Basis::Text), column: column.to_owned(), value })
+        });
+        let best = candidates.min_by_key(|it| it.order);
+        Ok(best.filter(|_| !self.has_secret_key(&fields)))
+    }
+
+    fn has_secret_key(&self, fields: &Fields) -> bool {
+        let schema = self.class.schema();
+        let KeySpec::Columns(key) = &schema.key else { return false };
+        key.iter().filter_map(|id| schema.column(*id)).any(|column| {
+            let Some(value) = fields.get(&column.name) else { return false };
+            self.filters().iter().any(|it| it.hide_in(fields, &column.name, value).is_some())
+        })
+    }
+
+    fn filters(&self) -> &[ClassSecrets] {
+        let all = self.query.secrets.into_iter().chain([&*self.own_secrets]);
+        self.filters.get_or_init(|| all.map(|it| it.class(self.class.name())).collect()).as_slice()
+    }
+
     /// Whether a record has the deletion flag.
     pub(super) fn is_marked(&self, record: &[u8]) -> Result<bool, ViewError> {
         self.flag.as_ref().map_or(Ok(false), |flag| is_soft_deleted(flag, &self.class, record))
@@ -214,7 +325,7 @@ impl ClassMatcher<'_> {
 
     /// Whether two versions under one key are the same record.
     pub(super) fn likeness(&self, before: &[u8], after: &[u8]) -> Likeness {
-        Identity::new(self.class.schema(), Some(&self.profile)).compare(before, after)
+        self.identity.get_or_init(|| Identity::new(self.class.schema(), Some(&self.profile))).compare(before, after)
     }
 
     /// The record that has the key of a match from another snapshot.
@@ -231,5 +342,14 @@ impl ClassMatcher<'_> {
             keys.extend(name.zip(key_text(self.class.schema(), &it.record)?));
         }
         Ok(keys)
+    }
+}
+
+/// The text of a value. Some applications store text in binary columns.
+fn text_of(value: &FieldValue) -> Option<&str> {
+    match value {
+        FieldValue::Text(text) => Some(text),
+        FieldValue::Bytes(bytes) => std::str::from_utf8(bytes).ok(),
+        _ => None,
     }
 }

@@ -33,6 +33,12 @@ impl Best {
         self.matches.push(found);
     }
 
+    /// Withdraws the match that was added for the same record while it was marked as deleted.
+    pub(super) fn withdraw_marked(&mut self, found: &Match) {
+        self.matches.retain(|it| it.active || it.class != found.class || it.selector != found.selector);
+        self.total = self.total.saturating_sub(1);
+    }
+
     /// The order that a further match of the same snapshot must beat to be among the best.
     pub(super) const fn cutoff(&self) -> Option<Order> {
         self.cutoff
@@ -58,5 +64,5 @@ impl Best {
 
 /// Puts the best first. Among equally good matches, that is the one that was active most recently.
 pub(super) fn sort(matches: &mut [Match]) {
-    matches.sort_by_key(|found| (found.order, !found.active, Reverse(found.sequence)));
+    matches.sort_by_key(|found| (found.order, !found.active, Reverse(found.sequence), found.class_records));
 }
