@@ -7,6 +7,7 @@ mod deletions;
 mod fixture;
 pub(crate) mod postgres;
 mod reverts;
+mod row_identity;
 mod side_effects;
 mod type_changes;
 
@@ -217,7 +218,7 @@ fn wrong_uses_are_told_apart() {
     restore(&place, &["--record", "device"]).ended_with(2);
     restore(&place, &["--record", "device:1,2"]).ended_with(2);
     restore(&place, &["--record", "device:99"]).ended_with(1);
-    restore(&place, &["--class", "note"]).ended_with(1);
+    restore(&place, &["--class", "note", "--field", "n"]).ended_with(1);
     restore(&place, &["--with-references"]).ended_with(2);
     restore(&place, &["--class", "device", "--over"]).ended_with(2);
     restore(&place, &["--class", "device", "--undo", "00"]).ended_with(2);

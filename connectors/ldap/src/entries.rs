@@ -51,7 +51,7 @@ pub(crate) const ADMINISTRATIVE: [&str; 2] = ["subtreeSpecification", "administr
 /// Further columns for Active Directory.
 const DOMAIN_COLUMNS: [&str; 5] = ["sAMAccountName", "userPrincipalName", ACCOUNT_CONTROL, SID, MEMBER_OF];
 
-const COLUMNS: [&str; 16] = [
+pub(crate) const COLUMNS: [&str; 16] = [
     "objectClass",
     "cn",
     "uid",

@@ -91,8 +91,16 @@ impl Store for EntryStore {
         Some(PATH)
     }
 
-    fn get_by(&mut self, schema: &ClassSchema, _: &str, values: &[String]) -> Result<Vec<Document>, SourceError> {
-        self.subtree.by_dns(schema, values)
+    fn get_by(&mut self, schema: &ClassSchema, column: &str, values: &[String]) -> Result<Vec<Document>, SourceError> {
+        if entries::COLUMNS.contains(&column) {
+            self.subtree.by_attribute(schema, column, values)
+        } else {
+            self.subtree.by_dns(schema, values)
+        }
+    }
+
+    fn can_get_by(&self, column: &str, _: &str) -> bool {
+        entries::COLUMNS.contains(&column)
     }
 
     fn scan(&mut self, schema: &ClassSchema, visit: &mut DocumentVisitor<'_>) -> Result<(), SourceError> {

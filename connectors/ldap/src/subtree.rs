@@ -123,4 +123,14 @@ impl Subtree {
     pub(crate) fn by_dns(&mut self, schema: &ClassSchema, dns: &[String]) -> Result<Vec<Document>, SourceError> {
         self.matching(schema, &any_of(if self.is_active_directory() { "distinguishedName" } else { "entryDN" }, dns))
     }
+
+    /// The entries that have one of some values in an attribute.
+    pub(crate) fn by_attribute(
+        &mut self,
+        schema: &ClassSchema,
+        attribute: &str,
+        values: &[String],
+    ) -> Result<Vec<Document>, SourceError> {
+        self.matching(schema, &any_of(attribute, values))
+    }
 }

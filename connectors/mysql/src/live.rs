@@ -6,6 +6,7 @@
 mod convert;
 mod describe;
 mod guards;
+mod keyless;
 mod referrers;
 mod stamps;
 mod update;
@@ -194,7 +195,7 @@ impl LiveSession for MysqlSession {
                     inserter.push(&FeedRecord { record: row.as_bytes(), large: &[] }, &mut send)?;
                 }
                 inserter.flush(&mut send)?;
-                let mut rows = rows.iter().filter(|_| !stamped.is_empty());
+                let mut rows = rows.iter().filter(|row| !stamped.is_empty() && row.values(key_columns(schema)).is_some());
                 rows.try_for_each(|row| {
                     stamps::correction(schema, table, &stamped, row)?.map_or(Ok(()), |sql| send(&sql))
                 })
@@ -206,6 +207,15 @@ impl LiveSession for MysqlSession {
                 &[format!("DELETE FROM {} ", table_name(&schema.name)).into_bytes(), by_keys(schema, rows)?].concat(),
             ),
         }
+    }
+
+    fn writes_keyless_rows(&self) -> bool {
+        true
+    }
+
+    fn delete_keyless(&mut self, class: &LiveClass, rows: &[&Row], ids: &IdFunctions) -> Result<(), SourceError> {
+        self.rejection = None;
+        keyless::delete(self, class, rows, ids)
     }
 
     fn update_many(

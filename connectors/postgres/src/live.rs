@@ -16,6 +16,7 @@ mod update;
 use std::time::Duration;
 
 use strongroom_connector::generated::is_generated;
+use strongroom_connector::keyless::{delete_by_address, with_address};
 use strongroom_connector::live::{
     Change, ChangedRow, Dependent, Fate, Hold, Intent, LiveClass, LiveSession, LiveTarget, Lookup, Referrer, RowUpdate,
     TransactionMark,
@@ -26,7 +27,7 @@ use strongroom_connector::target::FeedRecord;
 use strongroom_core::codec::Malformed;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
-use strongroom_core::record::{ClassSchema, Column, ColumnId, Encoded};
+use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, Encoded};
 
 use super::copy::RowParser;
 use super::endpoint::Endpoint;
@@ -81,6 +82,7 @@ impl LiveTarget for PostgresLive {
             intent: Intent::Look,
             converter: convert::Converter::default(),
             rejection: None,
+            undeletable: Vec::new(),
         }))
     }
 
@@ -99,6 +101,8 @@ struct PostgresSession {
     converter: convert::Converter,
     /// Why the rows of the last change were rejected.
     rejection: Option<String>,
+    /// The described classes from which the server refuses to delete.
+    undeletable: Vec<String>,
 }
 
 impl LiveSession for PostgresSession {
@@ -124,12 +128,22 @@ impl LiveSession for PostgresSession {
     fn describe(&mut self, classes: &[(&str, Option<&ClassSchema>)]) -> Result<Vec<Option<LiveClass>>, SourceError> {
         self.session.batch(CATALOG_PATH)?;
         let described = describe::describe(&mut self.session, classes)?;
+        for class in described.iter().flatten().filter(|class| class.schema.is_keyless()) {
+            if describe::lacks_replica_identity(&mut self.session, &class.schema.name)? {
+                self.undeletable.push(class.schema.name.clone());
+            }
+        }
         self.session.batch(APPLICATION_PATH)?;
         Ok(described)
     }
 
     fn refusal(&self, class: &ClassSchema) -> Option<String> {
         refusal(class)
+    }
+
+    fn undeletable(&self, class: &str) -> Option<&'static str> {
+        let reason = "the table is in a publication and has no key, so it needs REPLICA IDENTITY FULL";
+        self.undeletable.iter().any(|it| it == class).then_some(reason)
     }
 
     fn cascading(&mut self, class: &LiveClass) -> Result<Vec<Referrer>, SourceError> {
@@ -223,6 +237,16 @@ impl LiveSession for PostgresSession {
             }
         };
         done.map_err(|error| self.note_rejection(error).about(&class.schema.name))
+    }
+
+    fn writes_keyless_rows(&self) -> bool {
+        true
+    }
+
+    fn delete_keyless(&mut self, class: &LiveClass, rows: &[&Row], ids: &IdFunctions) -> Result<(), SourceError> {
+        self.rejection = None;
+        let (class, address) = with_address(class, "ctid", Codec::Text);
+        delete_by_address(self, &class, address, rows, ids)
     }
 
     fn update_many(

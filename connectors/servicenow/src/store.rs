@@ -237,6 +237,11 @@ impl Store for TableStore {
         Ok(found)
     }
 
+    /// An encoded query can't escape its separators, and evaluates scripts.
+    fn can_get_by(&self, _: &str, value: &str) -> bool {
+        !value.contains([',', '^', '\n']) && !value.to_ascii_lowercase().contains("javascript:")
+    }
+
     fn cascading(&mut self, class: &str) -> Result<Vec<(String, String)>, SourceError> {
         let mut columns = Vec::new();
         for part in self.catalog.referrers(&self.instance, &[class.to_owned()], |rule| rule == OnDelete::Delete)? {

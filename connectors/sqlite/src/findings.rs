@@ -23,7 +23,7 @@ fn finding(severity: Severity, subject: impl Into<String>, message: impl Into<St
 
 /// What the choice of a class's key means.
 pub(super) fn of_key(schema: &ClassSchema, unusable: Option<&str>) -> Option<Finding> {
-    let keyless = schema.is_keyless().then_some("so records of the class can't be found or restored individually");
+    let keyless = schema.is_keyless().then_some("so records of the class can't be named individually");
     let message = match (unusable, keyless) {
         (None, None) => return None,
         (None, Some(then)) => format!("the table has no key, {then}"),

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags};
+use strongroom_connector::keyless::{delete_by_address, with_address};
 use strongroom_connector::live::{
     Change, Fate, Intent, LiveClass, LiveSession, LiveTarget, Lookup, Referrer, TransactionMark,
 };
@@ -23,7 +24,7 @@ use strongroom_connector::target::FeedRecord;
 use strongroom_core::codec::Malformed;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
-use strongroom_core::record::{ClassSchema, Column, ColumnId, DynamicValue, Encoded};
+use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, DynamicValue, Encoded};
 
 use super::connect::{failed, open, pragma_word};
 use super::insert::{Inserter, bind, is_wide};
@@ -31,7 +32,7 @@ use super::location::SqliteLocation;
 use super::rows::{Which, read_rows};
 use super::staging::load_failed;
 use super::utf16::ByteOrder;
-use super::{counters, quote};
+use super::{counters, quote, row_numbers};
 
 /// How long to wait for another writer, unless told otherwise.
 const BUSY_WAIT: Duration = Duration::from_secs(5);
@@ -185,6 +186,22 @@ impl LiveSession for SqliteSession {
         let outcome = self.write(class, change);
         self.rejection = outcome.as_ref().err().and_then(rejection);
         outcome
+    }
+
+    fn writes_keyless_rows(&self) -> bool {
+        true
+    }
+
+    fn delete_keyless(&mut self, class: &LiveClass, rows: &[&Row], ids: &IdFunctions) -> Result<(), SourceError> {
+        self.rejection = None;
+        let is_free = |name: &&str| class.schema.column_ignoring_case(name).is_none();
+        let Some(name) = row_numbers::NAMES.into_iter().find(is_free) else {
+            let message = "it has no key, and its columns hide the row id";
+            self.rejection = Some(message.to_owned());
+            return Err(SourceError::engine(Code::TargetFailed, &class.schema.name, message));
+        };
+        let (class, address) = with_address(class, name, Codec::Dynamic);
+        delete_by_address(self, &class, address, rows, ids)
     }
 
     fn advance(&mut self, _class: &LiveClass, _rows: &[&Row]) -> Result<Vec<Finding>, SourceError> {

@@ -11,7 +11,7 @@ use super::catalog::{Catalog, Kind, Object, module_of, option};
 use super::schema::{ROW_NUMBER_TYPE, TableColumn};
 
 /// The names of a row's number in SQL.
-const NAMES: [&str; 3] = ["rowid", "_rowid_", "oid"];
+pub(super) const NAMES: [&str; 3] = ["rowid", "_rowid_", "oid"];
 
 /// Whether the table's row numbers are captured. `compared` is the schema of a snapshot that it is compared with.
 pub(super) fn are_captured(

@@ -236,6 +236,10 @@ impl LiveSession for BufferedSession {
         Ok(false)
     }
 
+    fn can_look_up(&self, column: &str, value: &str) -> bool {
+        self.store.inner.can_get_by(column, value)
+    }
+
     fn lookup(&mut self, lookup: &Lookup<'_>, ids: &IdFunctions) -> Result<Vec<Row>, SourceError> {
         let schema = &lookup.class.schema;
         let text = |value: &Value| String::from_utf8_lossy(&value.bytes).into_owned();

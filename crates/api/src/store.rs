@@ -134,6 +134,12 @@ pub trait Store {
         Ok(Vec::new())
     }
 
+    /// Whether [`Self::get_by`] also finds this value in another column, without reading the whole class.
+    #[doc(hidden)]
+    fn can_get_by(&self, _column: &str, _value: &str) -> bool {
+        false
+    }
+
     /// The classes and columns whose records are parts of the record of `class` that they refer to.
     fn cascading(&mut self, _class: &str) -> Result<Vec<(String, String)>, SourceError> {
         Ok(Vec::new())

@@ -21,6 +21,8 @@ pub mod changes;
 pub mod log;
 pub mod target;
 pub mod live;
+#[doc(hidden)]
+pub mod keyless;
 pub mod sandbox;
 pub mod dump;
 pub mod export;

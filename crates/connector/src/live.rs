@@ -438,6 +438,24 @@ pub trait LiveSession {
     /// Makes one change.
     fn apply(&mut self, class: &LiveClass, change: &Change<'_>) -> Result<(), SourceError>;
 
+    /// Whether rows without a key, or with NULL in it, can be inserted, and deleted with [`Self::delete_keyless`].
+    #[doc(hidden)]
+    fn writes_keyless_rows(&self) -> bool {
+        false
+    }
+
+    /// Deletes one row that is equal in all columns for each given one. The caller reads the result back.
+    #[doc(hidden)]
+    fn delete_keyless(&mut self, _class: &LiveClass, _rows: &[&Row], _ids: &IdFunctions) -> Result<(), SourceError> {
+        Ok(())
+    }
+
+    /// Whether the server can search a column that is neither unique nor a reference for a value.
+    #[doc(hidden)]
+    fn can_look_up(&self, _column: &str, _value: &str) -> bool {
+        self.is_atomic()
+    }
+
     /// Sets the same columns in several distinct rows. The result, and the report of a failure, are those of calling
     /// [`Self::apply`] for each row in order.
     fn update_many(

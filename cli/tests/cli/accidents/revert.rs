@@ -78,6 +78,7 @@ fn a_conflicting_field_follows_the_rule_and_the_others_are_reverted() {
 
     let ran = it.run("revert app@latest~1").ended_with(3);
     assert!(ran.err.contains("ci:2: it has been edited since, in owner"), "{ran:?}");
+    assert_eq!(ran.out.matches("partly written").count(), 2, "in the plan and in the result: {ran:?}");
     it.run("revert app@latest~1 --on-conflict skip").done();
     assert_eq!(all(), "seen/ann/up =b/dee/up");
     it.run("revert app@latest~1 --on-conflict overwrite").done();
@@ -186,6 +187,7 @@ fn what_cannot_be_reverted_is_named_and_does_not_stop_the_rest() {
         "UPDATE ci SET owner = ''; ALTER TABLE ci DROP state; INSERT INTO scratch VALUES ('x');
          CREATE TABLE fresh (id INTEGER PRIMARY KEY); INSERT INTO fresh VALUES (5)",
     );
+    it.edit("DROP TABLE scratch");
     let ran = it.run("revert app@latest").ended_with(3);
     for text in
         ["not compared: state", "scratch: 1 of its changes can't be written", "fresh: only one of the snapshots"]

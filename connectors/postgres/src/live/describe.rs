@@ -50,6 +50,16 @@ const RIGHTS: &str = "SELECT t.oid FROM unnest($1::oid[]) AS t (oid)
     WHERE NOT (has_table_privilege(t.oid, 'SELECT') AND has_table_privilege(t.oid, 'INSERT')
         AND has_table_privilege(t.oid, 'UPDATE') AND has_table_privilege(t.oid, 'DELETE'))";
 
+const PUBLISHED_DELETES: &str = "SELECT 1 FROM pg_publication p JOIN pg_publication_tables t ON t.pubname = p.pubname
+    JOIN pg_namespace n ON n.nspname = t.schemaname JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
+    WHERE p.pubdelete AND c.relreplident <> 'f' AND n.nspname = $1 AND c.relname = $2";
+
+/// Whether the server refuses deletions from a table without a key, because it could not publish them.
+pub(super) fn lacks_replica_identity(session: &mut Session, class: &str) -> Result<bool, SourceError> {
+    let (schema, table) = parse_class_name(class).unwrap_or_default();
+    Ok(!session.rows(PUBLISHED_DELETES, &[(&schema, Type::TEXT), (&table, Type::TEXT)])?.is_empty())
+}
+
 /// Describes tables, by the names of their classes.
 pub(super) fn describe(
     session: &mut Session,

@@ -31,7 +31,7 @@ const INCOMING: &str = "SELECT DISTINCT k.confrelid, n.nspname, c.relname,
     JOIN pg_class c ON c.oid = l.oid
     JOIN pg_namespace n ON n.oid = c.relnamespace
     WHERE k.contype = 'f' AND k.confrelid = ANY ($1)
-    ORDER BY 2, 3, 4";
+    ORDER BY 2, 3, 4, 5";
 
 const TABLE_OID: &str = "SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
     WHERE n.nspname = $1 AND c.relname = $2";
@@ -139,7 +139,7 @@ pub(super) fn dependents(
                     add(row.key(plan)?, row.key_text(&child.schema));
                     Ok(())
                 })?;
-            } else if let Some(position) = live.session.texts(&format!("SELECT c.ctid::text {clauses} LIMIT 1"))?.pop()
+            } else if let Some(position) = live.session.texts(&format!("SELECT c.ctid::text {clauses} ORDER BY 1 LIMIT 1"))?.pop()
             {
                 add(Vec::new(), format!("ctid={position}"));
             }

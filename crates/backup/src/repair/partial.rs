@@ -30,6 +30,7 @@ mod tiers;
 mod batches;
 mod column_map;
 mod conflict;
+mod keyless;
 mod options;
 mod orphans;
 mod paths;

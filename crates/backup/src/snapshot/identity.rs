@@ -69,6 +69,11 @@ impl Identity {
         self.names.name(record)
     }
 
+    /// Whether a column usually identifies an object under any name, as a serial number or a UUID does.
+    pub(crate) fn is_mark(&self, column: &Column) -> bool {
+        self.marks.contains(column) || self.stamps.contains(column) && column.name.to_ascii_lowercase().ends_with("id")
+    }
+
     /// Whether two canonical records have the same creation stamp; `None` if their stamps prove nothing.
     pub fn has_same_stamp(&self, before: &[u8], after: &[u8]) -> Option<bool> {
         // Many records are created on one day, so equal dates prove nothing.

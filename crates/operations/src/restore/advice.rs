@@ -60,9 +60,10 @@ pub fn conflict_advice(plan: &Plan, record: &PlannedRecord, conflict: &Conflict)
         Conflict::KeyReused { .. } => {
             "If it is another record, add --new-keys; if it was renamed, --on-conflict overwrite.".to_owned()
         }
-        Conflict::Namesake { holder, .. } => {
-            format!("To keep both, rename {holder} first. To overwrite it, add --on-conflict overwrite.")
-        }
+        Conflict::Namesake { holder, .. } => format!(
+            "To keep both, rename {holder} first, or change the other values that identify it. To replace it, add \
+             --on-conflict overwrite; to keep only it, --on-conflict skip."
+        ),
         Conflict::Rejected { .. } => format!("Remove the cause in the target, {OTHER_VALUE}."),
         Conflict::Orphan { .. } => "Resolve the conflict of the skipped record, and restore again.".to_owned(),
         Conflict::Unmapped { .. } => format!("Rename the target's duplicates, {OTHER_VALUE}."),

@@ -109,6 +109,11 @@ impl ColumnMap {
         self.targets(column).next().is_some_and(|to| self.replaced.iter().all(|(id, _)| *id != to))
     }
 
+    /// Whether a translated row has exactly the snapshot's cell in a column.
+    pub(super) fn is_verbatim(&self, column: ColumnId) -> bool {
+        self.same.contains(&column) && self.required.iter().chain(&self.replaced).all(|(id, _)| *id != column)
+    }
+
     /// The schema of translated rows, with the columns that would be lost and the snapshot's names for types.
     pub(super) fn schema(&self, snapshot: &ClassSchema) -> ClassSchema {
         let mut schema = snapshot.clone();

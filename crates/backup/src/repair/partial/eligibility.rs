@@ -29,25 +29,23 @@ pub(super) fn planned_class(
         return Err("it records the database's migration state, which a partial restore never changes".to_owned());
     }
     let keys = match &snapshot.key {
-        KeySpec::Columns(keys) => keys,
-        // Single records can be identified by a unique key that allows NULL, as long as they have none in it.
+        KeySpec::Columns(keys) => Some(keys),
+        // A unique key that allows NULL identifies the records that have none in it.
         KeySpec::Keyless => {
-            let uniques = live.uniques.iter().filter(|_| !is_whole);
-            let mut usable =
-                uniques.map(|it| &it.columns).filter(|ids| ids.iter().all(|id| snapshot.column(*id).is_some()));
-            usable.next().ok_or_else(|| "it has no key, so its records can't be identified".to_owned())?
+            live.uniques.iter().map(|it| &it.columns).find(|ids| ids.iter().all(|id| snapshot.column(*id).is_some()))
         }
     };
     if let Some(why) = &live.unwritable {
         return Err(why.clone());
     }
-    let is_key = |columns: &[ColumnId]| columns.len() == keys.len() && keys.iter().all(|key| columns.contains(key));
-    if !live.uniques.iter().any(|unique| is_key(&unique.columns)) {
+    if let Some(keys) = keys
+        && !live.uniques.iter().any(|it| it.columns.len() == keys.len() && keys.iter().all(|id| it.columns.contains(id)))
+    {
         let names: Vec<&str> = keys.iter().filter_map(|id| snapshot.column(*id)).map(|c| c.name.as_str()).collect();
         return Err(format!("its records have the key {}, which is not a unique key in the target", names.join(", ")));
     }
     let mut live = live.clone();
-    live.schema.key = KeySpec::Columns(keys.clone());
+    live.schema.key = keys.cloned().map_or(KeySpec::Keyless, KeySpec::Columns);
     let common = common_columns(&live, snapshot);
     let findings = column_findings(snapshot, &live, &common);
     Ok((PlannedClass { live, common, is_whole }, findings))

@@ -112,13 +112,14 @@ fn live_rows(
     asker.scan(&class.live, &mut |row| {
         // What is over the bound is passed over here, and refused below.
         if keys.contains(row.key) && bytes <= ROW_BYTES_MAX {
-            let row = Row::of_encoded(row).map_err(damaged)?;
+            let (key, row) = (row.key.to_vec(), Row::of_encoded(row).map_err(damaged)?);
             bytes += row.as_bytes().len();
-            rows.push(row);
+            rows.push((key, row));
         }
         Ok(())
     })?;
-    if bytes > ROW_BYTES_MAX { Err(too_much()) } else { Ok(rows) }
+    rows.sort_by(|one, other| one.0.cmp(&other.0));
+    if bytes > ROW_BYTES_MAX { Err(too_much()) } else { Ok(rows.into_iter().map(|(_, row)| row).collect()) }
 }
 
 /// The digest of a record without all columns but these.

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_connector::live::Checked;
 use strongroom_core::record::ColumnId;
 
+use super::keyless::is_copy;
 use super::plan::{Action, Plan, PlannedRecord, Step};
 use super::planner::{Before, Wait, may_wait};
 
@@ -162,7 +163,7 @@ impl Waiting<'_> {
                     }
                     let may_wait = |column: &ColumnId| may_wait(class, *column);
                     let columns: Vec<ColumnId> = reference.columns.iter().copied().filter(may_wait).collect();
-                    if !may_be_null || columns.is_empty() || record.action == Action::Delete {
+                    if !may_be_null || columns.is_empty() || record.action == Action::Delete || is_copy(&record.triple.key) {
                         return None;
                     }
                     late.extend(columns);
@@ -175,7 +176,7 @@ impl Waiting<'_> {
                     let class = self.plan.class_of(&other.triple)?;
                     let columns: Vec<ColumnId> =
                         columns.iter().copied().filter(|column| may_wait(class, *column)).collect();
-                    if !may_be_null || columns.is_empty() {
+                    if !may_be_null || columns.is_empty() || is_copy(&other.triple.key) {
                         return None;
                     }
                     loose.entry(*first).or_default().extend(columns);

@@ -1,6 +1,6 @@
 //! The plan of a partial restore, record by record, as a value that can be shown before it is executed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_connector::live::LiveClass;
 use strongroom_connector::row::Row;
@@ -9,6 +9,9 @@ use strongroom_core::record::ColumnId;
 
 pub(super) use super::conflict::Conflict;
 use crate::snapshot::view::FieldValue;
+
+/// Keys that a finding lists.
+const KEYS_SHOWN_MAX: usize = 10;
 
 /// Why a record is in a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -277,10 +280,39 @@ impl Plan {
             && self.records.iter().zip(&other.records).all(same)
     }
 
+    /// Warnings about the records that keep their conflicting fields while the others are written.
+    pub(super) fn partly_written(&self) -> Vec<Finding> {
+        let mut groups: BTreeMap<&str, (BTreeSet<&str>, Vec<&str>)> = BTreeMap::new();
+        let is_partial = |it: &&PlannedRecord| it.action.is_change() && it.conflicts.iter().any(Conflict::is_avoided);
+        for record in self.records.iter().filter(is_partial) {
+            let Some(class) = self.class_of(&record.triple) else { continue };
+            let (kept, keys) = groups.entry(class.live.schema.name.as_str()).or_default();
+            keys.push(record.triple.key_text.as_str());
+            for conflict in &record.conflicts {
+                if let Conflict::Edited { fields, .. } | Conflict::MixedAuthors { fields, .. } = conflict {
+                    kept.extend(fields.iter().map(String::as_str));
+                }
+            }
+        }
+        let findings = groups.into_iter().map(|(class, (kept, mut keys))| {
+            let count = keys.len();
+            keys.truncate(KEYS_SHOWN_MAX);
+            keys.extend((count > KEYS_SHOWN_MAX).then_some("…"));
+            let message = format!(
+                "partly written: in {count} of its records ({}), conflicting values of {} are kept while the other \
+                 fields are written. Check that they fit together, or add --on-conflict overwrite",
+                keys.join("; "),
+                Vec::from_iter(kept).join(", ")
+            );
+            Finding::warning(class, message)
+        });
+        findings.collect()
+    }
+
     /// The names of the classes in which records are written.
     pub fn written_classes(&self) -> Vec<&str> {
         let changed = self.records.iter().filter(|record| record.action.is_change());
-        let classes: std::collections::BTreeSet<&str> =
+        let classes: BTreeSet<&str> =
             changed.filter_map(|record| Some(self.class_of(&record.triple)?.live.schema.name.as_str())).collect();
         classes.into_iter().collect()
     }

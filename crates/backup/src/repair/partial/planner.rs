@@ -171,6 +171,7 @@ pub fn judge(classes: Vec<PlannedClass>, triples: Vec<Triple>, facts: &Facts, po
     if plan.is_stopped {
         plan.steps.clear();
     }
+    plan.findings = plan.partly_written();
     plan
 }
 

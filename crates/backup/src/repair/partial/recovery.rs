@@ -10,14 +10,15 @@
 
 use strongroom_connector::assigned_ids::IdMap;
 use strongroom_connector::live::{Fate, Intent, LiveTarget};
-use strongroom_connector::row::key_columns;
 use strongroom_connector::source::SourceError;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::RestoreId;
 
 use super::assigned_ids::match_copy;
+use super::columns::common_columns;
 use super::error::PartialError;
+use super::keyless::saved_rows;
 use super::safety::{Outcome, SafetyCopy, SafetyVault};
 use super::session::CachedSession;
 use crate::snapshot::progress::Progress;
@@ -105,9 +106,7 @@ fn by_records(copy: &SafetyCopy, map: &IdMap, asker: &mut CachedSession<'_>) -> 
         let mut live = (*live).clone();
         live.schema.key.clone_from(&schema.key);
         let saved: Vec<_> = copy.records.iter().filter(|record| record.class == number).collect();
-        let rows = saved.iter().filter_map(|record| record.before.as_ref().or(record.after.as_ref()));
-        let keys: Vec<_> = rows.filter_map(|row| row.values(key_columns(schema))).collect();
-        let found = asker.by_keys(&live, &keys)?;
+        let found = saved_rows(asker, &live, &common_columns(&live, schema), &saved)?;
         for record in saved {
             let now = found.get(&record.key);
             as_before += u64::from(now == record.before.as_ref());

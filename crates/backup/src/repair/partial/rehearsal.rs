@@ -8,6 +8,7 @@ use strongroom_core::error::Code;
 
 use super::conflict::Conflict;
 use super::error::PartialError;
+use super::keyless::LiveCopies;
 use super::plan::{Action, OnConflict, Plan, Step};
 use super::planning::{Rejections, plan_with};
 use super::request::RestoreRequest;
@@ -152,7 +153,7 @@ fn try_singly(
         return Ok(Trial::NotPossible(reason.to_owned()));
     }
     for step in steps {
-        if let Err(error) = write_batch(session.session, plan, std::slice::from_ref(step)) {
+        if let Err(error) = write_batch(session, plan, std::slice::from_ref(step)) {
             return Ok(Trial::WriteRejected(step.record(), session.session.rejection().ok_or(error)?));
         }
     }
@@ -169,9 +170,10 @@ fn try_out(
     if let Some(reason) = begin(session, request, plan)? {
         return Ok(Trial::NotPossible(reason.to_owned()));
     }
+    let copies = LiveCopies::read(session, plan, request)?;
     for (number, batch) in batches(plan).enumerate() {
         for steps in batch.chunks(if suspect == Some(number) { 1 } else { batch.len() }) {
-            if let Err(error) = write_batch(session.session, plan, steps) {
+            if let Err(error) = write_batch(session, plan, steps) {
                 let reason = session.session.rejection().ok_or(error)?;
                 let record = steps.first().map(Step::record).filter(|_| steps.len() == 1);
                 return Ok(record.map_or(Trial::BatchRejected(number), |at| Trial::WriteRejected(at, reason)));
@@ -181,7 +183,7 @@ fn try_out(
     if let Err(error) = session.session.check() {
         return Ok(Trial::Refused(session.session.rejection().ok_or(error)?));
     }
-    let altered = read_back(session, plan, request)?.altered;
+    let altered = read_back(session, plan, request, &copies)?.altered;
     let altered: Vec<_> = altered.into_iter().map(|(at, error)| (at, error.to_string())).collect();
     Ok(if altered.is_empty() { Trial::Passed } else { Trial::Altered(altered) })
 }

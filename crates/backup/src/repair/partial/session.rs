@@ -18,7 +18,7 @@ pub(super) use crate::repair::changeset::{RECORDS_MAX, ROW_BYTES_MAX};
 use crate::snapshot::progress::Progress;
 
 /// Values in one statement.
-const VALUES_AT_ONCE: usize = 256;
+pub(super) const VALUES_AT_ONCE: usize = 256;
 
 /// A session, with what was described in it.
 pub struct CachedSession<'s> {
@@ -97,10 +97,16 @@ impl<'s> CachedSession<'s> {
                 }
             }
         }
+        // The plan is made twice, and must not depend on the order of the server's rows.
+        let plan = KeyPlan::new(&class.schema);
+        for rows in &mut answers {
+            rows.sort_by_cached_key(|row| (plan.as_ref().and_then(|it| row.key(it).ok()), row.as_bytes().to_vec()));
+        }
         Ok(answers)
     }
 
-    fn look_up(
+    /// The rows that have one of some values, in the server's order.
+    pub(super) fn look_up(
         &mut self,
         class: &LiveClass,
         columns: &[ColumnId],

@@ -31,6 +31,9 @@ where
 /// Rows of one class by their encoded keys.
 pub(super) type KeyedRows = BTreeMap<Vec<u8>, Row>;
 
+/// The same, each with its number of copies, which is 1 in a class with a key.
+pub(super) type CountedRows = BTreeMap<Vec<u8>, (Row, usize)>;
+
 /// Values that are looked for, by their columns.
 pub(super) type Wanted = BTreeMap<Vec<ColumnId>, HashSet<Vec<Value>>>;
 
@@ -57,7 +60,12 @@ pub(super) trait Rows {
     fn row_of_any_class(&self, key: &[u8]) -> Result<Option<(RecordName, Row)>, PartialError>;
 
     /// The rows that a filter accepts. It reads the whole class.
-    fn select(&self, class: &str, is_wanted: &Filter<'_>) -> Result<KeyedRows, PartialError>;
+    fn select(&self, class: &str, is_wanted: &Filter<'_>) -> Result<KeyedRows, PartialError> {
+        Ok(self.counted(class, is_wanted)?.into_iter().map(|(key, (row, _))| (key, row)).collect())
+    }
+
+    /// The same, with the numbers of equal rows.
+    fn counted(&self, class: &str, is_wanted: &Filter<'_>) -> Result<CountedRows, PartialError>;
 
     /// The rows that have one of some values. Unless these are keys, it reads the whole class.
     fn holding(&self, class: &str, wanted: &Wanted) -> Result<KeyedRows, PartialError>;
@@ -165,17 +173,22 @@ where
         Ok(None)
     }
 
-    fn select(&self, name: &str, is_wanted: &Filter<'_>) -> Result<KeyedRows, PartialError> {
+    fn counted(&self, name: &str, is_wanted: &Filter<'_>) -> Result<CountedRows, PartialError> {
         let Some(class) = self.class(name).filter(|class| class.entry().records > 0) else {
-            return Ok(KeyedRows::new());
+            return Ok(CountedRows::new());
         };
-        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let (mut rows, mut bytes) = (Vec::<(Row, usize)>::new(), 0);
         let select =
             |record: &[u8]| is_wanted(record).then(|| Ok(Row::new(record, &class.large_values(record)?)?)).transpose();
         class.scan(select, |row| {
+            // Equal records are stored next to each other.
+            if let Some((_, count)) = rows.last_mut().filter(|last| last.0 == row) {
+                *count += 1;
+                return;
+            }
             bytes += row.as_bytes().len();
             if rows.len() <= RECORDS_MAX && bytes <= ROW_BYTES_MAX {
-                rows.push(row);
+                rows.push((row, 1));
             }
         })?;
         if rows.len() > RECORDS_MAX || bytes > ROW_BYTES_MAX {
@@ -184,7 +197,11 @@ where
         // A record of a keyless class is identified by its content.
         let plan = KeyPlan::new(class.schema());
         let key = |row: &Row| plan.as_ref().map_or_else(|| Ok(row.as_bytes().to_vec()), |plan| row.key(plan));
-        rows.into_iter().map(|row| Ok((key(&row)?, row))).collect()
+        let mut counted = CountedRows::new();
+        for (row, count) in rows {
+            counted.entry(key(&row)?).or_insert((row, 0)).1 += count;
+        }
+        Ok(counted)
     }
 
     fn holding(&self, class: &str, wanted: &Wanted) -> Result<KeyedRows, PartialError> {

@@ -7,10 +7,11 @@ use std::rc::Rc;
 
 use strongroom_connector::live::{ChangedRow, Checked, Dependent, Hold, LiveClass, LiveReference};
 use strongroom_connector::row::{Row, Value, key_columns};
-use strongroom_core::record::{ClassSchema, ColumnId, KeyPlan};
+use strongroom_core::record::{ClassSchema, ColumnId, KeyPlan, KeySpec};
 
 use super::columns::{convert_all, target_columns};
 use super::error::PartialError;
+use super::keyless::{deleted_copies, is_copy, label};
 use super::plan::{Action, Conflict, PlannedClass, Policy, Triple};
 use super::planner::{ChildFact, Facts, ParentFact, TakenFact, UndeclaredFact, intended};
 use super::related::{Undeclared, Written};
@@ -39,7 +40,7 @@ pub(super) fn learn(
         shape(class, &changes, &mut facts);
         taken(asker, class, triples, &changes, &mut facts)?;
         parents(asker, classes, class, triples, &changes, known, &mut facts)?;
-        children(asker, classes, class, &changes, &mut facts)?;
+        children(asker, classes, class, triples, &changes, &mut facts)?;
         dependents(asker, class, &changes, &mut facts)?;
     }
     undeclared(asker, classes, triples, policy, known, &mut facts)?;
@@ -120,6 +121,7 @@ fn taken(
     facts: &mut Facts,
 ) -> Result<(), PartialError> {
     let Some(plan) = KeyPlan::new(&class.live.schema) else { return Ok(()) };
+    let deleted = deleted_copies(triples, changes.first().map(|(_, triple, _)| triple.class));
     for (unique, key) in class.live.uniques.iter().enumerate() {
         let is_common = key.columns.iter().all(|column| class.common.contains(column));
         if !is_common || key.columns == key_columns(&class.live.schema) {
@@ -129,9 +131,10 @@ fn taken(
         let owners = asker.find(&class.live, &key.columns, &values, Hold::Change)?;
         for (record, owners) in records.into_iter().zip(owners) {
             for owner in owners {
-                let key = owner.key(&plan)?;
+                let copy = deleted.get(owner.as_bytes()).and_then(|keys| keys.first().cloned());
+                let key = copy.map_or_else(|| owner.key(&plan), Ok)?;
                 if triples.get(record).is_some_and(|triple| triple.key != key) {
-                    let owner_text = owner.key_text(&class.live.schema);
+                    let owner_text = label(&class.live.schema, &owner);
                     facts.taken.push(TakenFact { record, unique, owner: key, owner_text });
                 }
             }
@@ -262,6 +265,7 @@ fn children(
     asker: &mut CachedSession<'_>,
     classes: &[PlannedClass],
     class: &PlannedClass,
+    triples: &[Triple],
     changes: &[(usize, &Triple, Action)],
     facts: &mut Facts,
 ) -> Result<(), PartialError> {
@@ -286,15 +290,20 @@ fn children(
         let plan = KeyPlan::new(&child.schema);
         let checked = child.references.iter().find(|reference| reference.columns == child_columns);
         let checked = checked.map_or(Checked::AtOnce, |reference| reference.checked);
+        let mut deleted = deleted_copies(triples, classes.iter().position(|it| it.live.schema.name == referrer.class));
         for ((record, _), rows) in going.into_iter().zip(found) {
             for row in rows {
+                let key = match (deleted.get_mut(row.as_bytes()).and_then(Vec::pop), &plan) {
+                    (None, Some(plan)) => row.key(plan)?,
+                    (copy, _) => copy.unwrap_or_default(),
+                };
                 facts.children.push(ChildFact {
                     record,
                     class: referrer.class.clone(),
                     columns: referrer.columns.clone(),
                     checked,
-                    key: plan.as_ref().map_or(Ok(Vec::new()), |plan| row.key(plan))?,
-                    key_text: row.key_text(&child.schema),
+                    key,
+                    key_text: label(&child.schema, &row),
                 });
             }
         }
@@ -309,19 +318,30 @@ fn dependents(
     changes: &[(usize, &Triple, Action)],
     facts: &mut Facts,
 ) -> Result<(), PartialError> {
-    let (mut records, mut rows) = (Vec::new(), Vec::new());
+    let mut by_key: BTreeMap<&[ColumnId], (Vec<usize>, Vec<ChangedRow<'_>>)> = BTreeMap::new();
     for (at, triple, action) in changes {
         let Some(row) = &triple.live else { continue };
+        // A row without a key can be referred to only by another unique value.
+        let key = if is_copy(&triple.key) {
+            class.live.uniques.iter().map(|it| it.columns.as_slice()).find(|it| row.values(it).is_some())
+        } else {
+            Some(key_columns(&class.live.schema))
+        };
+        let Some(key) = key else { continue };
         let wanted = triple.wanted.as_ref().filter(|_| *action != Action::Delete);
+        let (records, rows) = by_key.entry(key).or_default();
         records.push(*at);
         rows.push(ChangedRow { row, columns: wanted.map(|wanted| wanted.differing(row, &class.common)) });
     }
-    if rows.is_empty() {
-        return Ok(());
-    }
-    for Dependent { of, class, columns, key, key_text } in asker.session.dependents(&class.live, &rows, asker.ids)? {
-        let Some(&record) = records.get(of) else { continue };
-        facts.children.push(ChildFact { record, class, columns, checked: Checked::AtOnce, key, key_text });
+    for (key, (records, rows)) in by_key {
+        let mut live = class.live.clone();
+        live.schema.key = KeySpec::Columns(key.to_vec());
+        let mut found = asker.session.dependents(&live, &rows, asker.ids)?;
+        found.sort_by_cached_key(|it| (it.of, it.class.clone(), it.columns.clone(), it.key.clone()));
+        for Dependent { of, class, columns, key, key_text } in found {
+            let Some(&record) = records.get(of) else { continue };
+            facts.children.push(ChildFact { record, class, columns, checked: Checked::AtOnce, key, key_text });
+        }
     }
     Ok(())
 }

@@ -4,13 +4,14 @@
 //! compared with both.
 
 use strongroom_connector::live::LiveReference;
-use strongroom_connector::row::{Row, Value, key_columns};
+use strongroom_connector::row::{Row, Value};
 use strongroom_core::profile::RecordRule;
 use strongroom_core::record::{ClassSchema, ColumnId};
 
 use super::assigned_ids::match_copy;
 use super::columns::common_columns;
 use super::error::PartialError;
+use super::keyless::saved_rows;
 use super::plan::{Base, Conflict, Origin, PlannedClass, Policy, Triple};
 use super::request::{Gathered, Known, RestoreContext, RestoreRequest};
 use super::safety::SafetyCopy;
@@ -102,12 +103,8 @@ impl RestoreRequest for FromSafetyCopy<'_> {
             let is_rebuilt = context.derived_classes.contains(&class.live.schema.name);
             let saved: Vec<_> =
                 self.copy.records.iter().enumerate().filter(|(_, record)| record.class == number).collect();
-            let keys: Vec<Vec<Value>> = saved
-                .iter()
-                .filter_map(|(_, record)| record.before.as_ref().or(record.after.as_ref()))
-                .filter_map(|row| row.values(key_columns(&class.live.schema)))
-                .collect();
-            let mut live = asker.by_keys(&class.live, &keys)?;
+            let records: Vec<_> = saved.iter().map(|(_, record)| *record).collect();
+            let mut live = saved_rows(asker, &class.live, &class.common, &records)?;
             let kept = |row: &Option<Row>| row.as_ref().map(|row| row.only(|column| class.common.contains(&column)));
             for (position, record) in saved {
                 let live = live.remove(&record.key);

@@ -8,6 +8,7 @@ use strongroom_core::profile::RecordRule;
 use strongroom_core::record::{Codec, Column, ColumnId};
 
 use super::error::PartialError;
+use super::keyless::{LiveCopies, is_copy};
 use super::plan::{Action, Plan, PlannedClass, PlannedRecord, Step};
 use super::planner::after;
 use super::request::{RestoreContext, RestoreRequest};
@@ -20,7 +21,15 @@ const ROWS_AT_ONCE: usize = 500;
 
 /// The steps of a plan, grouped into those that one call writes.
 pub(super) fn batches(plan: &Plan) -> impl Iterator<Item = &[Step]> {
-    plan.steps.chunk_by(|one, other| is_together(plan, one, other)).flat_map(|steps| steps.chunks(ROWS_AT_ONCE))
+    plan.steps.chunk_by(|one, other| is_together(plan, one, other)).flat_map(move |steps| {
+        // Each deletion of rows without a key scans their table.
+        let scans = steps.first().is_some_and(|step| deletes_copy(plan, step));
+        steps.chunks(if scans { steps.len() } else { ROWS_AT_ONCE })
+    })
+}
+
+fn deletes_copy(plan: &Plan, step: &Step) -> bool {
+    matches!(step, Step::Delete { .. }) && record_of(plan, step).is_some_and(|it| is_copy(&it.triple.key))
 }
 
 fn record_of<'p>(plan: &'p Plan, step: &Step) -> Option<&'p PlannedRecord> {
@@ -34,11 +43,12 @@ fn is_together(plan: &Plan, one: &Step, other: &Step) -> bool {
         (Step::Write { late: x, .. }, Step::Write { late: y, .. }) => x.is_empty() && y.is_empty(),
         _ => discriminant(one) == discriminant(other),
     };
-    is_alike && a.action == b.action && a.triple.class == b.triple.class
+    is_alike && a.action == b.action && a.triple.class == b.triple.class && deletes_copy(plan, one) == deletes_copy(plan, other)
 }
 
 /// Writes one batch of steps, in their order.
-pub(super) fn write_batch(session: &mut dyn LiveSession, plan: &Plan, steps: &[Step]) -> Result<(), PartialError> {
+pub(super) fn write_batch(cached: &mut CachedSession<'_>, plan: &Plan, steps: &[Step]) -> Result<(), PartialError> {
+    let session = &mut *cached.session;
     let Some(first) = steps.first() else { return Ok(()) };
     let Some(record) = record_of(plan, first) else { return Ok(()) };
     let Some(class) = plan.class_of(&record.triple) else { return Ok(()) };
@@ -46,7 +56,11 @@ pub(super) fn write_batch(session: &mut dyn LiveSession, plan: &Plan, steps: &[S
     match first {
         Step::Delete { .. } => {
             let rows: Vec<&Row> = triples.filter_map(|it| it.live.as_ref()).collect();
-            session.apply(&class.live, &Change::Delete { rows: &rows })?;
+            if deletes_copy(plan, first) {
+                session.delete_keyless(&class.live, &rows, cached.ids)?;
+            } else {
+                session.apply(&class.live, &Change::Delete { rows: &rows })?;
+            }
         }
         Step::Write { late, .. } if record.action == Action::Create => {
             let rows: Vec<Row> = triples.filter_map(|it| Some(without(it.wanted.as_ref()?, late))).collect();
@@ -143,10 +157,12 @@ pub(super) struct ReadBack {
 }
 
 /// Reads the written records, and compares them with the plan in all but their derived columns.
+/// `copies` is from before the first write.
 pub(super) fn read_back(
     session: &mut CachedSession<'_>,
     plan: &Plan,
     request: &dyn RestoreRequest,
+    copies: &LiveCopies,
 ) -> Result<ReadBack, PartialError> {
     let mut read = ReadBack { saved: Vec::new(), context: request.context(), altered: Vec::new() };
     read.context.relinked.clear();
@@ -160,6 +176,7 @@ pub(super) fn read_back(
             class.common.iter().filter_map(|id| schema.column(*id)).filter(is_compared).collect();
         let written =
             plan.records.iter().enumerate().filter(|(_, it)| it.triple.class == number && it.action.is_change());
+        let written = written.filter(|(_, it)| !is_copy(&it.triple.key));
         let records: Vec<_> = written.clone().map(|(_, record)| record).collect();
         for ((at, planned), now) in written.zip(current_rows(session, &class.live, &records)?) {
             let (triple, wanted) = (&planned.triple, after(planned));
@@ -183,6 +200,14 @@ pub(super) fn read_back(
             read.context.relinked.extend(triple.is_by_field().then_some(read.saved.len()));
             let (key, key_text) = (triple.key.clone(), triple.key_text.clone());
             read.saved.push(SavedRecord { class: number, key, key_text, before: triple.live.clone(), after: now });
+        }
+    }
+    let mut changes = copies.changes(&LiveCopies::read(session, plan, request)?, plan);
+    for (at, record) in plan.records.iter().enumerate().filter(|(_, it)| it.action.is_change()) {
+        if let Some(saved) = changes.remove(&at) {
+            read.saved.push(saved);
+        } else if is_copy(&record.triple.key) {
+            read.altered.push((at, PartialError::NotAsWritten { record: plan.name_of(&record.triple) }));
         }
     }
     Ok(read)

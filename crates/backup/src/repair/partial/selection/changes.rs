@@ -27,6 +27,8 @@ use crate::snapshot::values::{text, with_fields_of};
 pub(super) struct PendingChange {
     pub(super) expected: Option<Row>,
     pub(super) is_removal: bool,
+    /// How many equal rows were added or removed.
+    pub(super) copies: usize,
     /// The change as it was collected, if it includes someone else's.
     mixed: Option<Box<RecordDelta>>,
 }
@@ -99,7 +101,7 @@ impl Selection<'_, '_> {
                 Ok(_) if is_create_only && !changes.class.is_named() => {
                     self.add_creations(&class, &changes.records, set.purpose)?;
                 }
-                Err(_) if changes.class.is_named() => drop(self.plan_class(&class)),
+                Err(_) if changes.class.is_named() && !class.schema.is_keyless() => drop(self.plan_class(&class)),
                 Err(unusable) => self.report_left(&class, changes.records.len(), &unusable.reason),
                 Ok(table) if class.schema.is_keyless() => {
                     self.add_deltas(&class, &paired(table, &changes.records), set.purpose)?;
@@ -160,8 +162,9 @@ impl Selection<'_, '_> {
             let has_new_parents = expected.is_none_or(|it| !row.differing(it, &referring).is_empty());
             let id = self.node_of(&class.schema.name, key.clone(), row)?;
             let mixed = (!delta.mixed.is_empty()).then(|| Box::new(delta.clone()));
+            let copies = delta.extra_copies as usize + 1;
             self.nodes[id].change =
-                Some(PendingChange { expected: expected.cloned(), is_removal: wanted.is_none(), mixed });
+                Some(PendingChange { expected: expected.cloned(), is_removal: wanted.is_none(), copies, mixed });
             self.nodes[id].parents = (!has_new_parents).then(Vec::new);
             for group in
                 self.inputs.changes.iter().flat_map(|set| set.key_changes.groups_of(&class.schema, delta.rows()))
@@ -264,6 +267,15 @@ impl Selection<'_, '_> {
         Ok(Some((Triple { class, key, key_text, origin, wanted, base, live }, conflicts)))
     }
 
+    /// The conflicts of the change of a row without a key.
+    pub(super) fn copy_conflicts(&self, id: NodeId, table: &Table) -> Vec<Conflict> {
+        let node = &self.nodes[id];
+        let rules = self.inputs.changes.and_then(|set| set.classes.get(&node.class.schema.name));
+        let (Some(change), Some(rules)) = (&node.change, rules) else { return Vec::new() };
+        let edited = node.live().and_then(|live| filled_new_columns(&rules.class, table, live));
+        edited.into_iter().chain(change.mixed_conflict(Vec::new(), false)).collect()
+    }
+
     /// The expected row, with the fields that a rollback has put back to the baseline snapshot. These are nobody's edits.
     fn rolled_back(&self, table: &Table, expected: &Row, live: &Row) -> Result<Row, PartialError> {
         let baseline =
@@ -323,7 +335,7 @@ fn unclear_column(class: &Class, table: &Table, wanted: &Row, live: &Row) -> Opt
 fn paired(table: &Table, deltas: &Deltas) -> Deltas {
     let mut paired = Deltas::new();
     for (content, delta) in deltas {
-        let key = delta.before.as_ref().or(delta.after.as_ref()).and_then(|row| table.key(row).ok());
+        let key = delta.rows().find(|row| !table.lacks_key(row)).and_then(|row| table.key(row).ok());
         let pair = paired.entry(key.unwrap_or_else(|| content.clone())).or_insert_with(|| delta.clone());
         pair.before = pair.before.take().or_else(|| delta.before.clone());
         pair.after = pair.after.take().or_else(|| delta.after.clone());

@@ -1,6 +1,7 @@
 //! What a selection knows of each class: its schema, its rules, and how it corresponds to the target's table.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
+use std::collections::HashMap;
 use std::rc::Rc;
 
 use strongroom_connector::live::{LiveClass, Referrer};
@@ -10,9 +11,11 @@ use strongroom_core::profile::{Profile, RecordRule, Role, names_class, unqualifi
 use strongroom_core::record::{ClassSchema, Column, ColumnId, KeyPlan};
 
 use super::Selection;
+use super::multisets::Copies;
 use crate::repair::partial::column_map::ColumnMap;
 use crate::repair::partial::eligibility::planned_class;
 use crate::repair::partial::error::PartialError;
+use crate::repair::partial::keyless::{content, lacks_key};
 use crate::repair::partial::plan::PlannedClass;
 use crate::snapshot::identity::Identity;
 use crate::snapshot::values::{parse, text};
@@ -36,6 +39,12 @@ pub(in crate::repair::partial) struct Table {
     pub(in crate::repair::partial) map: ColumnMap,
     pub(super) identity: Identity,
     pub(super) cascading: OnceCell<Vec<Referrer>>,
+    /// Whether rows that no key identifies are written, as copies of their values.
+    pub(super) is_multiset: bool,
+    /// The columns in which such rows are compared: those that get the snapshot's values, and keep them.
+    pub(super) compared: Vec<ColumnId>,
+    /// The copies that have been counted, by their values in those columns.
+    pub(super) copies: RefCell<HashMap<Vec<u8>, Copies>>,
     findings: Vec<Finding>,
 }
 
@@ -79,8 +88,16 @@ impl Table {
         self.schema().column(self.map.targets(column).next()?)
     }
 
-    /// The encoded key of a row in the target's schema.
+    /// Whether a row in the target's schema is identified only by its values.
+    pub(super) fn lacks_key(&self, row: &Row) -> bool {
+        self.is_multiset && lacks_key(self.schema(), row)
+    }
+
+    /// The encoded key of a row in the target's schema or, without one, its values.
     pub(super) fn key(&self, row: &Row) -> Result<Vec<u8>, PartialError> {
+        if self.lacks_key(row) {
+            return Ok(content(row, &self.planned.common));
+        }
         Ok(KeyPlan::new(self.schema()).map(|plan| row.key(&plan)).transpose()?.unwrap_or_default())
     }
 }
@@ -113,6 +130,10 @@ impl Selection<'_, '_> {
     fn table(&self, schema: &ClassSchema, live: &LiveClass, map: ColumnMap, is_whole: bool) -> Result<Table, Unusable> {
         let unusable = |reason| Unusable { reason, is_tolerated: schema.is_keyless() };
         let (planned, mut findings) = planned_class(&map.schema(schema), live, is_whole).map_err(unusable)?;
+        let is_multiset = schema.is_keyless() && self.session.session.writes_keyless_rows();
+        if planned.live.schema.is_keyless() && !is_multiset {
+            return Err(unusable("it has no key, so its records can't be identified".to_owned()));
+        }
         let supplied: Vec<&str> = map.supplied.iter().map(|(column, _)| column.name.as_str()).collect();
         if !supplied.is_empty() {
             let message = format!("new records get values from the profile or --value for {}", supplied.join(", "));
@@ -132,7 +153,10 @@ impl Selection<'_, '_> {
         let mut comparable = schema.clone();
         comparable.columns.retain(|column| map.targets(column.id).next() == Some(column.id));
         let identity = Identity::new(&comparable, self.inputs.profile);
-        Ok(Table { planned, map, identity, cascading: OnceCell::new(), findings })
+        let kept = schema.columns.iter().filter(|column| map.keeps(column.id));
+        let compared = kept.flat_map(|it| map.targets(it.id)).filter(|id| !map.derived.contains(id)).collect();
+        let (cascading, copies) = (OnceCell::new(), RefCell::default());
+        Ok(Table { planned, map, identity, cascading, is_multiset, compared, copies, findings })
     }
 
     fn column_map(

@@ -36,7 +36,10 @@ impl Selection<'_, '_> {
         let unknown = nodes.iter().copied().filter(|id| matches!(self.nodes[*id].counterpart, Counterpart::Unknown));
         for (class, nodes) in self.by_class(unknown) {
             let Some(table) = class.target() else { continue };
-            for nodes in nodes.iter().copied().collect::<Vec<_>>().chunks(LOOKUPS_AT_ONCE) {
+            let (keyless, keyed): (Vec<NodeId>, Vec<NodeId>) =
+                nodes.iter().copied().partition(|id| self.nodes[*id].lacks_key());
+            self.locate_copies(table, &keyless)?;
+            for nodes in keyed.chunks(LOOKUPS_AT_ONCE) {
                 self.locate_by_key(table, nodes, hold)?;
             }
             // Derived records are renumbered freely, and a class that loses its extra records loses these too.
@@ -62,7 +65,6 @@ impl Selection<'_, '_> {
         for id in nodes {
             let row = self.nodes[*id].row.only(|column| table.map.targets(column).any(|it| columns.contains(&it)));
             let row = table.map.translate(self.session.session, &row)?;
-            // A record of a keyless class can't be identified if its unique key contains NULL.
             let Some(key) = row.values(columns) else { continue };
             keys.push((*id, table.key(&row)?));
             values.push(key);

@@ -22,7 +22,7 @@ impl Selection<'_, '_> {
         self.link_copies()
     }
 
-    fn write_together(&mut self, one: NodeId, other: NodeId) {
+    pub(super) fn write_together(&mut self, one: NodeId, other: NodeId) {
         self.depend(one, Dependency::Needs, other);
         self.depend(other, Dependency::Needs, one);
     }

@@ -39,6 +39,11 @@ impl Selection<'_, '_> {
             return Ok(());
         }
         let key: Vec<ColumnId> = class.schema.columns.iter().map(|column| column.id).collect();
+        if self.nodes[id].lacks_key() {
+            let live = self.matching(id, table, &key, depth)?.pop();
+            self.nodes[id].counterpart = live.map_or(Counterpart::Missing, |it| Counterpart::Found(it, Likeness::Same));
+            return Ok(());
+        }
         let is_key =
             |id: &ColumnId| table.column_for(*id).is_some_and(|it| key_columns(table.schema()).contains(&it.id));
         let key: Vec<ColumnId> = key.into_iter().filter(is_key).collect();

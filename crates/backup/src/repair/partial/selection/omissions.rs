@@ -83,12 +83,12 @@ impl Selection<'_, '_> {
         warn("owned records", "not restored", parts.collect(), "Add --with-owned to restore them too");
 
         let missing = missing.union(&self.waiting).copied().filter(|id| is_missing(id) && !owned.contains(id));
-        warn(
-            "related records",
-            if self.is_copying() { "not in the target, and not copied" } else { "deleted too, and not restored" },
-            self.list(missing),
-            "Restore them with --record CLASS:KEY",
-        );
+        let (keyless, keyed): (Vec<NodeId>, Vec<NodeId>) =
+            missing.partition(|id| self.nodes[*id].class.schema.is_keyless());
+        let state = if self.is_copying() { "not in the target, and not copied" } else { "deleted too, and not restored" };
+        warn("related records", state, self.list(keyed.into_iter()), "Restore them with --record CLASS:KEY");
+        let next = "Restore them with --class CLASS --where COLUMN=VALUE";
+        warn("related records", state, self.list(keyless.into_iter()), next);
 
         for ((state, name), nodes) in unlinked {
             let is_left = |(id, column): &(NodeId, ColumnId)| {
@@ -132,6 +132,9 @@ impl Selection<'_, '_> {
     /// Some records by class, with their keys.
     pub(super) fn list(&self, nodes: impl Iterator<Item = NodeId>) -> Vec<String> {
         let groups = self.by_class(nodes).into_iter().map(|(class, nodes)| {
+            if class.schema.is_keyless() {
+                return format!("{} in {} (no key)", nodes.len(), class.schema.name);
+            }
             let keys = nodes.iter().take(KEYS_SHOWN_MAX).map(|id| self.nodes[*id].row.key_text(&class.schema));
             let keys: Vec<String> = keys.chain((nodes.len() > KEYS_SHOWN_MAX).then(|| "…".to_owned())).collect();
             format!("{} in {} ({})", nodes.len(), class.schema.name, keys.join("; "))

@@ -11,6 +11,7 @@ use strongroom_core::record::ColumnId;
 use super::{NodeId, Selection};
 use crate::repair::partial::conflict::Conflict;
 use crate::repair::partial::error::PartialError;
+use crate::repair::partial::keyless::label;
 use crate::repair::partial::orphans::Dependency;
 use crate::snapshot::entity::Link;
 use crate::snapshot::field::Field;
@@ -18,6 +19,9 @@ use crate::snapshot::values::{parse, text};
 
 /// An undeclared reference, by its class, name and columns.
 type Reference = (String, String, Vec<ColumnId>);
+
+/// For each such reference, the records to delete by the values that would refer to them.
+pub(super) type Searches = BTreeMap<Reference, HashMap<Vec<Value>, NodeId>>;
 
 impl Selection<'_, '_> {
     pub(super) fn position(&self, id: NodeId) -> Option<usize> {
@@ -32,7 +36,7 @@ impl Selection<'_, '_> {
         if !self.nodes.ids().any(|id| self.is_removed(id)) {
             return Ok(());
         }
-        let (related, mut searches) = (self.inputs.related, BTreeMap::<Reference, HashMap<Vec<Value>, NodeId>>::new());
+        let (related, mut searches) = (self.inputs.related, Searches::new());
         let has_owner_rules = self.inputs.profile.is_some_and(|it| !it.references.owners.is_empty());
         let shares_keys = related.schemas().flat_map(|it| &it.references).any(|it| it.class == ANY_CLASS);
         for id in self.nodes.ids().filter(|id| self.is_removed(*id)).collect::<Vec<_>>() {
@@ -48,22 +52,31 @@ impl Selection<'_, '_> {
                     self.depend(*owner, Dependency::Owns, id);
                 }
             }
-            for incoming in related.incoming(&name, &row)? {
-                if related
-                    .reference(&incoming)
-                    .is_some_and(|(plan, it)| it.kind != Kind::Declared && !plan.may_dangle())
-                    && let Some(values) = Row::from_bytes(&incoming.values.cells)?.values(&incoming.values.columns)
-                {
-                    searches
-                        .entry((incoming.class, incoming.reference, incoming.values.columns))
-                        .or_default()
-                        .insert(values, id);
-                }
-            }
+            self.add_undeclared_referrers(id, &name, &row, &mut searches)?;
         }
         self.pair_replacements();
         self.inputs.entities.links.iter().try_for_each(|link| self.check_entities(link))?;
         searches.iter().try_for_each(|(reference, removed)| self.check_referrers(reference, removed))
+    }
+
+    /// Adds the searches for the rows that refer to a deleted one without a foreign key.
+    pub(super) fn add_undeclared_referrers(
+        &self,
+        id: NodeId,
+        class: &str,
+        row: &Row,
+        searches: &mut Searches,
+    ) -> Result<(), PartialError> {
+        let related = self.inputs.related;
+        for incoming in related.incoming(class, row)? {
+            if related.reference(&incoming).is_some_and(|(plan, it)| it.kind != Kind::Declared && !plan.may_dangle())
+                && let Some(values) = Row::from_bytes(&incoming.values.cells)?.values(&incoming.values.columns)
+            {
+                let reference = (incoming.class, incoming.reference, incoming.values.columns);
+                searches.entry(reference).or_default().insert(values, id);
+            }
+        }
+        Ok(())
     }
 
     /// Keeps an added record if the removed one that it replaced can't come back. They share a name or a unique value.
@@ -122,7 +135,7 @@ impl Selection<'_, '_> {
             } else if let Some((members, gained)) = entities.get_mut(&value) {
                 match self.by_key.get(&name) {
                     Some(part) if self.is_removed(*part) => members.push(*part),
-                    _ => gained.push(format!("{}:{}", name.0, row.key_text(table.schema()))),
+                    _ => gained.push(format!("{}:{}", name.0, label(table.schema(), &row))),
                 }
             }
         }
@@ -148,7 +161,7 @@ impl Selection<'_, '_> {
         Ok(())
     }
 
-    fn check_referrers(
+    pub(super) fn check_referrers(
         &mut self,
         reference: &Reference,
         removed: &HashMap<Vec<Value>, NodeId>,
@@ -168,7 +181,7 @@ impl Selection<'_, '_> {
             } else if let Some(at) = self.position(parent) {
                 self.gathered
                     .seen
-                    .push((at, Conflict::Referred { class: name.clone(), key: row.key_text(table.schema()) }));
+                    .push((at, Conflict::Referred { class: name.clone(), key: label(table.schema(), &row) }));
             }
         }
         Ok(())

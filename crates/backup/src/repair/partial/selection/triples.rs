@@ -1,6 +1,6 @@
 //! Turns the selected records into the planner's input: rows in the target's schema, as wanted, expected and live.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::mem::take;
 use std::rc::Rc;
 
@@ -13,6 +13,7 @@ use crate::repair::changeset::overlaps;
 use crate::repair::partial::columns::convert;
 use crate::repair::partial::conflict::Conflict;
 use crate::repair::partial::error::PartialError;
+use crate::repair::partial::keyless::label;
 use crate::repair::partial::orphans::Dependency;
 use crate::repair::partial::plan::{Base, Origin, Triple};
 use crate::repair::partial::session::{RECORDS_MAX, ROW_BYTES_MAX, too_much};
@@ -24,6 +25,7 @@ impl Selection<'_, '_> {
         self.dependencies.records = vec![None; self.nodes.0.len()];
         let mut written: Vec<NodeId> = self.nodes.ids().filter(|id| self.nodes[*id].is_written()).collect();
         written.sort_by_key(|id| self.nodes[*id].origin.is_none());
+        let keyless: Vec<NodeId> = written.extract_if(.., |id| self.nodes[*id].lacks_key()).collect();
         self.lock_existing(&written)?;
         let mut keys = HashSet::new();
         for id in written {
@@ -49,9 +51,8 @@ impl Selection<'_, '_> {
                 *record = Some(at);
             }
         }
-        for (class, row, owner) in take(&mut self.deletions) {
-            self.push_deletion(&class, row, owner)?;
-        }
+        self.push_copies(keyless)?;
+        self.push_deletions()?;
         let rows = self.gathered.triples.iter().flat_map(|it| [&it.wanted, &it.live]).flatten();
         let bytes: usize = rows.map(|row| row.as_bytes().len()).sum();
         if self.gathered.triples.len() > RECORDS_MAX || bytes > ROW_BYTES_MAX { Err(too_much()) } else { Ok(()) }
@@ -89,7 +90,7 @@ impl Selection<'_, '_> {
         let live = if let Counterpart::Found(live, _) = &node.counterpart { Some(live) } else { None };
         let stale: Vec<ColumnId> = node.stale.iter().flat_map(|column| table.map.targets(*column)).collect();
         wanted = with_fields_of(&wanted, live.unwrap_or(&Row::default()), &stale);
-        let (key, key_text) = (table.key(&wanted)?, wanted.key_text(table.schema()));
+        let (key, key_text) = (table.key(&wanted)?, label(table.schema(), &wanted));
         let base = match live {
             None => Base::Unknown,
             Some(live) if node.origin.is_none() => {
@@ -127,15 +128,35 @@ impl Selection<'_, '_> {
         Ok((Triple { class, key, key_text, origin, wanted: Some(wanted), base, live }, conflicts))
     }
 
+    fn push_deletions(&mut self) -> Result<(), PartialError> {
+        let mut deletions = take(&mut self.deletions);
+        deletions.sort_by_key(|(class, row, _)| class.target().is_some_and(|it| it.lacks_key(row)));
+        let mut keyless: BTreeMap<&str, (&Table, Vec<Row>)> = BTreeMap::new();
+        for (class, row, _) in &deletions {
+            if let Some(table) = class.target().filter(|it| it.lacks_key(row)) {
+                keyless.entry(class.schema.name.as_str()).or_insert((table, Vec::new())).1.push(row.clone());
+            }
+        }
+        for (table, rows) in keyless.into_values() {
+            self.count_copies(table, &rows)?;
+        }
+        deletions.into_iter().try_for_each(|(class, row, owner)| self.push_deletion(&class, row, owner))
+    }
+
     fn push_deletion(&mut self, class: &Class, row: Row, owner: Option<NodeId>) -> Result<(), PartialError> {
         let (Some(number), Some(table)) = (self.plan_class(class), class.target()) else { return Ok(()) };
-        let (key, key_text) = (table.key(&row)?, row.key_text(table.schema()));
-        let (base, origin) = (self.base(table, &key, None, &row)?, Origin::Asked);
-        let node =
-            self.push_triple(Triple { class: number, key, key_text, origin, wanted: None, base, live: Some(row) });
-        match owner {
-            Some(owner) => self.depend(owner, Dependency::Owns, node),
-            None => self.dependencies.roots.extend([node.0]),
+        let nodes = if table.lacks_key(&row) {
+            self.push_surplus(table, number, &row, None)
+        } else {
+            let (key, key_text) = (table.key(&row)?, row.key_text(table.schema()));
+            let (base, origin) = (self.base(table, &key, None, &row)?, Origin::Asked);
+            vec![self.push_triple(Triple { class: number, key, key_text, origin, wanted: None, base, live: Some(row) })]
+        };
+        for node in nodes {
+            match owner {
+                Some(owner) => self.depend(owner, Dependency::Owns, node),
+                None => self.dependencies.roots.extend([node.0]),
+            }
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ use strongroom_core::record::ColumnId;
 use crate::repair::partial::columns::{convert_all, target_columns};
 use crate::repair::partial::conflict::Conflict;
 use crate::repair::partial::error::PartialError;
+use crate::repair::partial::keyless::label;
 use crate::repair::partial::selection::omissions::KEYS_SHOWN_MAX;
 use crate::repair::partial::selection::{NodeId, Selection};
 use crate::repair::partial::snapshot::Wanted;
@@ -150,7 +151,7 @@ impl Selection<'_, '_> {
                 if rule.is_none()
                     || inputs.related.references(class, row)?.iter().any(|it| Some(&it.name) == rule.as_ref())
                 {
-                    later.push(row.key_text(&child.schema));
+                    later.push(label(&child.schema, row));
                 }
             }
             // The plan is made twice, and must not depend on the order of the server's rows.
