@@ -9,11 +9,13 @@ use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
+use strongroom_operations::read::change_filter::FilterRequest;
+use strongroom_operations::read::events::EventRequest;
 use strongroom_operations::read::incident::selection::Selection;
 use strongroom_operations::restore::AdaptationRequest;
 use strongroom_operations::restore::partial::Narrowing;
 use strongroom_operations::restore::partial::{self, PartialRequest};
-use strongroom_operations::restore::revert::{self, SelectedRevert};
+use strongroom_operations::restore::revert::{self, RevertRequest, Scope, SelectedRevert};
 use strongroom_operations::restore::undo::{self, UndoRequest};
 use strongroom_operations::restore::{Approve, ConflictRule, Destination, PartialReport, Subject};
 
@@ -29,6 +31,7 @@ pub(crate) struct Order {
 pub(crate) enum Work {
     Restore { snapshot: String, records: Vec<String>, with_references: bool, with_owned: bool, delete_extra: bool },
     Revert(Selection),
+    RevertEvents { range: String, suspect: bool, included: Vec<String>, excluded: Vec<String> },
     Undo(RestoreId),
 }
 
@@ -36,7 +39,7 @@ impl Work {
     pub(crate) const fn verb(&self) -> &'static str {
         match self {
             Self::Restore { .. } => "Restore",
-            Self::Revert(_) => "Revert",
+            Self::Revert(_) | Self::RevertEvents { .. } => "Revert",
             Self::Undo(_) => "Undo",
         }
     }
@@ -108,6 +111,11 @@ impl Order {
             }
             Work::Revert(selection) => {
                 revert::revert_selected(client, &SelectedRevert { selection, to, on_conflict, is_plan_only }, &is_own)
+            }
+            Work::RevertEvents { range, suspect, included, excluded } => {
+                let request = RevertRequest { range, transaction: None, filter: FilterRequest::default(), reapply: false, values: &[], ignored_columns: &[], to, on_conflict, is_plan_only };
+                let scope = Scope::Options(EventRequest { suspect: *suspect, included, excluded });
+                revert::revert_changes(client, &request, scope, &|_, subject, plan| is_own(subject, plan))
             }
             Work::Undo(restore) => {
                 let request = UndoRequest { restore: &restore.to_string(), to, on_conflict, is_plan_only };

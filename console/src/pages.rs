@@ -8,6 +8,7 @@ mod changes;
 mod charts;
 pub(crate) mod diff;
 pub(crate) mod drills;
+mod events;
 pub(crate) mod failover;
 mod graph;
 pub(crate) mod incident;

@@ -86,6 +86,15 @@ fn a_stopped_room_notifies_after_each_command_and_retries() {
         "{restores:?}"
     );
     place.run(&["status"]).done();
+
+    let create = "CREATE TABLE spare (id INTEGER PRIMARY KEY); INSERT INTO spare VALUES (1), (2), (3), (4)";
+    for change in [create, "DELETE FROM spare WHERE id < 3"] {
+        place.change("cmdb.db", change);
+        place.run(&["backup", "cmdb"]).done();
+    }
+    place.run(&["restore", "cmdb@latest~1", "--record", "spare:1", "--to", "cmdb", "--yes"]).done();
+    let partial = webhook.events("restore").pop().unwrap();
+    assert!(partial["message"].as_str().unwrap().ends_with("succeeded: 1 record written, 1 left alone"), "{partial}");
 }
 
 #[test]

@@ -1,13 +1,15 @@
 //! Rewords the libraries' advice, which names options of commands, in terms of the console's controls.
 
 /// Each phrase with its replacement. A phrase precedes those that are part of it.
-const PHRASES: [(&str, &str); 18] = [
+const PHRASES: [(&str, &str); 20] = [
     ("Swap --from and --until", "Go back, and swap the two dates"),
     (
         "Give a --from that is in the past and before --until",
         "Choose a first day that is in the past and before the last",
     ),
     ("Give a short --reason", "Go back, and give a short reason"),
+    ("--except-event CLASS:KEY leaves one out", "An incident's page lets you leave one out"),
+    ("--event CLASS:KEY includes one", "An incident's page lets you include one"),
     ("--by USER", "The filter “Changed by”"),
     ("Restore them with --record CLASS:KEY", "Choose them under “Recently deleted” to restore them"),
     ("--record CLASS:KEY moves them back", "restoring them moves them back"),

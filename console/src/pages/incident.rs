@@ -13,6 +13,7 @@ use strongroom_operations::read::list::{self, SnapshotFacts};
 use strongroom_operations::read::suspect::{Assessment, describe_totals};
 
 use super::changes::{self, ChangeForm};
+use super::events::{self, EventForm};
 use super::widgets::{Tone, badge, empty, page_range, warnings};
 use super::{Context, job, layout, restores};
 use crate::http::{Response, link};
@@ -128,11 +129,16 @@ impl IncidentPage<'_> {
         let changes = incident::changes::page(&client, &later, &selection, page_range(context, usize::MAX))?;
         let obstacle = incident::revert_obstacle(&client, &later);
         let revert = (obstacle.is_none() && changes.groups.iter().any(|it| it.is_suspect))
-            .then(|| self.address("revert", &[("before", &previous), ("after", &self.id), ("select", "suspect")]));
+            .then(|| self.address("revert", &[("before", &previous), ("after", &self.id), ("events", "suspect")]));
+        let (snapshots, can_revert) = ([previous.as_str(), self.id.as_str()], obstacle.is_none());
+        let roots = EventForm { context, source, snapshots, labels: &changes.labels, can_revert };
+        let roots = incident::events::list(&client, &later, &previous, events::positions(context))
+            .map_or_else(|failure| layout::failure(&failure), |groups| roots.render(&groups));
         let form = ChangeForm { context, source, selection: &selection, changes: &changes, obstacle };
         Ok(self.frame(&html! {
             (self.summary(&anomalies(&found), revert))
             (warnings(&monitor.warnings()))
+            (roots)
             (self.charts(&changes))
             (form.render())
         }))

@@ -2,7 +2,8 @@
 
 use maud::{Markup, html};
 use strongroom_backup::repair::partial::Plan;
-use strongroom_connector::source::Severity;
+use strongroom_connector::caveat::Caveat;
+use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
@@ -11,11 +12,12 @@ use strongroom_operations::govern::access::{self, people};
 use strongroom_operations::installation::observer::{Activity, Operation};
 use strongroom_operations::read::browse::listing::record_download;
 use strongroom_operations::read::incident::selection::Groups;
+use strongroom_operations::read::vocabulary::Labels;
 use strongroom_operations::restore::after_restore::AfterRestore;
 use strongroom_operations::restore::{ConflictRule, PartialReport, conflicts, preview, require_possible};
 
-use super::widgets::{PAGE_ROWS, empty, page_range, pager, warnings};
-use super::{Context, changes, job, layout, plan_table, restores};
+use super::widgets::{PAGE_ROWS, empty, page_range, pager, warnings, with_commands};
+use super::{Context, advice, changes, events, job, layout, plan_table, restores};
 use crate::http::Response;
 use crate::jobs::{JobKind, Outcome, Task};
 use crate::orders::{Order, Proposal, Work};
@@ -51,6 +53,12 @@ pub(crate) fn restore(context: &Context<'_>, source: &str) -> Result<Response, F
 
 pub(crate) fn revert(context: &Context<'_>, source: &str) -> Result<Response, Failure> {
     context.require_records()?;
+    let [included, excluded] = [events::INCLUDED, events::EXCLUDED].map(|field| context.request.all(field).map(str::to_owned).collect::<Vec<_>>());
+    let suspect = context.field("events") == Some("suspect");
+    if suspect || !included.is_empty() || !excluded.is_empty() {
+        let range = format!("{}..{}", context.required("before")?, context.required("after")?);
+        return respond(context, source, Work::RevertEvents { range, suspect, included, excluded });
+    }
     let mut selection = changes::selection(context, changes::span(context, source)?);
     if matches!(&selection.groups, Groups::Listed(ids) if ids.is_empty()) {
         return Err(Failure::new(Code::Usage, "no class or field was chosen")
@@ -108,8 +116,8 @@ fn finish(client: &Client, order: &Order, report: &PartialReport) -> Outcome {
         hook.run()
     });
     let (plan, written) = (&report.carried.plan, report.carried.records_written);
-    let omissions = plan.findings.iter().filter(|it| it.severity == Severity::Incomplete);
-    for it in report.carried.findings.iter().chain(omissions.clone()) {
+    let has_omissions = plan.findings.iter().any(|it| it.severity == Severity::Incomplete);
+    for it in report.carried.findings.iter().chain(plan.findings.iter().filter(|it| it.severity != Severity::Info)) {
         client.warn(format!("{}: {}", it.subject, it.message));
     }
     let names = super::open(client, &order.source, &report.subject.snapshot.to_string()).ok();
@@ -127,13 +135,13 @@ fn finish(client: &Client, order: &Order, report: &PartialReport) -> Outcome {
         } }
         (conflict_notice(plan))
         @match preview::lines(names.as_ref(), plan, 0..PAGE_ROWS) {
-            Ok((labels, lines)) => section.card {
+            Ok((labels, lines)) => { (note_cards(&labels, plan)) section.card {
                 (plan_table::totals(&labels, plan))
                 details open[lines.len() < PAGE_ROWS] {
                     summary { @if plan.records.len() > lines.len() { "The first " (lines.len()) " of " (text::count(plan.records.len() as u64)) " records" } @else { "Records" } }
                     (plan_table::lines(&labels, &lines))
                 }
-            },
+            } },
             Err(failure) => (layout::failure(&failure)),
         }
     };
@@ -143,9 +151,32 @@ fn finish(client: &Client, order: &Order, report: &PartialReport) -> Outcome {
     Outcome {
         summary: format!("{records} written, read back and verified in {took}."),
         details,
-        is_incomplete: is_blocked || omissions.count() > 0 || matches!(hook, Some(Err(_))),
+        is_incomplete: is_blocked || has_omissions || matches!(hook, Some(Err(_))),
         restore: (written > 0).then_some(report.restore),
     }
+}
+
+fn subject_of(labels: &Labels, plan: &Plan, finding: &Finding) -> String {
+    let is_class = plan.classes.iter().any(|class| class.live.schema.name == finding.subject);
+    if is_class { labels.many(&finding.subject) } else { finding.subject.clone() }
+}
+
+/// All that a plan leaves alone, and its other findings that are not warnings, such as inferred references.
+fn note_cards(labels: &Labels, plan: &Plan) -> Markup {
+    let (mut left, mut notes) = (Vec::new(), Vec::new());
+    for it in &plan.findings {
+        if let Some(message) = it.message.strip_prefix(Caveat::LeftAlone.label()).and_then(|it| it.strip_prefix(": ")) {
+            left.push((it, message));
+        } else if it.severity == Severity::Info {
+            notes.push((it, it.message.as_str()));
+        }
+    }
+    html! { @for (heading, list) in [("Left alone", left), ("Notes", notes)] { @if !list.is_empty() { section.card {
+        h2 { (heading) }
+        ul { @for (it, message) in list { li.value {
+            (subject_of(labels, plan, it)) ": " (with_commands(&advice::reworded(message)))
+        } } }
+    } } } }
 }
 
 fn conflict_notice(plan: &Plan) -> Markup {
@@ -172,11 +203,8 @@ fn show(context: &Context<'_>, order: &Order) -> Result<Response, Failure> {
     let written = plan.records.iter().filter(|it| it.action.is_change()).count() as u64;
     let needs_approval = !matches!(order.work, Work::Undo(_)) && access::needs_approvals(&client)?;
     let mut notes = monitor.warnings();
-    for it in &plan.findings {
-        let message = &it.message;
-        let is_class = plan.classes.iter().any(|class| class.live.schema.name == it.subject);
-        notes.push(format!("{}: {message}", if is_class { labels.many(&it.subject) } else { it.subject.clone() }));
-    }
+    let serious = plan.findings.iter().filter(|it| it.severity != Severity::Info);
+    notes.extend(serious.map(|it| format!("{}: {}", subject_of(&labels, &plan, it), it.message)));
     let markup = html! {
         div.title { div {
             h2 { (order.work.verb()) " plan" }
@@ -188,7 +216,7 @@ fn show(context: &Context<'_>, order: &Order) -> Result<Response, Failure> {
             p.sentence { strong { @if obstacle.code() == Code::RestoreConflict { "The conflicts below stop this plan." } @else { (obstacle) } } }
             p { "Change the options below, or choose other records." }
         } }
-        @else if written == 0 && matches!(order.work, Work::Revert(_)) && plan.records.is_empty() {
+        @else if written == 0 && matches!(order.work, Work::Revert(_) | Work::RevertEvents { .. }) && plan.records.is_empty() {
             (empty("Nothing to write", "No change matches your choice, or those that match have been reverted already."))
         }
         @else if written == 0 { (empty("Nothing to write", "The records are as they should be, or are left as they are.")) }
@@ -200,6 +228,7 @@ fn show(context: &Context<'_>, order: &Order) -> Result<Response, Failure> {
             button.primary { @if needs_approval { "Request approval for" } @else { (order.work.verb()) } " " (text::plural(written, "record", "records")) }
         } }
         div.columns { section.card { h2 { "Summary" } (plan_table::totals(&labels, &plan)) } (options(context, order)) }
+        (note_cards(&labels, &plan))
         @if !lines.is_empty() { section.card #records {
             div.title { h2 { "Records" } (context.csv_link()) }
             (plan_table::lines(&labels, &lines))
@@ -216,7 +245,7 @@ fn options(context: &Context<'_>, order: &Order) -> Markup {
             ("owned", with_owned, "Also restore missing records that belong to these"),
             ("extra", delete_extra, "Delete the parts that were added since the snapshot"),
         ],
-        Work::Revert(_) | Work::Undo(_) => Vec::new(),
+        Work::Revert(_) | Work::RevertEvents { .. } | Work::Undo(_) => Vec::new(),
     };
     html! { form.card {
         h2 { "Options" }

@@ -6,7 +6,7 @@ use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::read::browse::{deleted, details, listing};
+use strongroom_operations::read::browse::{deleted, deleted_roots, details, listing};
 use strongroom_operations::read::incident::selection::group_id;
 use strongroom_operations::read::list;
 use strongroom_operations::read::search::{Deletion, SearchRequest, search};
@@ -14,7 +14,7 @@ use strongroom_operations::read::vocabulary::{Labels, Named, field_label};
 
 use super::records::{class_and_key, record_link, tick, tick_all};
 use super::widgets::{Tone, badge, empty, page_range, pager, snapshot_choice, table, warnings};
-use super::{Context, layout};
+use super::{Context, events, layout};
 use crate::download;
 use crate::http::{Response, link};
 
@@ -105,6 +105,7 @@ pub(crate) fn deleted(context: &Context<'_>, source: &str) -> Result<Response, F
     let (client, monitor) = context.watched();
     let newest = super::open(&client, source, &format!("{source}@latest"))?;
     let positions = if context.wants_csv() { 0..usize::MAX } else { page_range(context, usize::MAX) };
+    let is_first_page = positions.start == 0;
     let (deletions, records) = deleted::list(&client, &newest, positions)?;
     let hit = |it: deleted::Deleted| Hit {
         selector: it.record.selector(),
@@ -121,6 +122,8 @@ pub(crate) fn deleted(context: &Context<'_>, source: &str) -> Result<Response, F
         return download(hits);
     }
     let (total, labels) = (deletions.iter().map(|it| it.records).sum::<usize>(), listing::labels(&newest)?);
+    let roots = if is_first_page { deleted_roots::list(&client, &newest, &deletions) } else { Ok(Vec::new()) };
+    let roots = roots.map_or_else(|it| layout::failure(&it), |it| events::deleted_roots(source, &labels, &it));
     let rows = html! { @for it in &deletions {
         @let ([before, after], group) = (it.snapshots.map(|id| id.to_string()), group_id(&it.class, "removed", ""));
         tr {
@@ -133,6 +136,7 @@ pub(crate) fn deleted(context: &Context<'_>, source: &str) -> Result<Response, F
         (warnings(&monitor.warnings()))
         @if total == 0 { (empty("Nothing was deleted recently", "A deletion shows here after the next backup. Until then, compare with the live system.")) }
         @else {
+            (roots)
             section.card {
                 div.title { h2 { (text::plural(total as u64, "deleted record", "deleted records")) } (context.csv_link()) }
                 p.hint { "Deleted within the last " (deleted::SNAPSHOTS_MAX) " snapshots, and missing from the newest. Open a class to filter its records, or to bring all of them back." }

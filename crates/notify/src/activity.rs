@@ -9,6 +9,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::RunId;
 use strongroom_core::time::WallTime;
 use strongroom_model::constants::DAMAGE_ACTION;
+use strongroom_model::evidence::{DisclosureKind, field};
 use strongroom_model::failure::Failure;
 use strongroom_model::restores::{RESTORE_ACTION, ReportRestore};
 use strongroom_model::runs::{RUN_RESULT_ACTION, RunOutcome, RunResult};
@@ -17,7 +18,7 @@ use strongroom_operations::installation::coordinator::{Coordinator, operators};
 use strongroom_operations::protect::status::journal::GAP_ACTION;
 use strongroom_operations::protect::status::model::Overview;
 
-use crate::alerts::Event;
+use crate::alerts::{Event, RecordCounts};
 
 /// Audit events in one request.
 const AUDIT_PAGE: u32 = 256;
@@ -43,6 +44,7 @@ pub(super) struct Backup {
 pub(super) struct Restore {
     pub(super) report: ReportRestore,
     pub(super) operator: String,
+    pub(super) counts: Option<RecordCounts>,
     pub(super) ended: WallTime,
 }
 
@@ -135,6 +137,10 @@ impl Activity {
                 restore.operator.clone_from(&operator.name);
             }
         }
+        if has_restores {
+            // The counts precede the report, so the previous check may have passed them.
+            read(coordinator, first.saturating_sub(AUDIT_PAGE.into())..end, |_, event| add_counts(&event, &mut operations))?;
+        }
         warnings.extend(damage.iter().filter_map(|(object, time)| Event::damage(object, *time, overview)));
         for source in &overview.sources {
             if let Some(time) = shortened.get(&source.source) {
@@ -146,13 +152,29 @@ impl Activity {
     }
 }
 
+/// If an event has the counts of a record restore, adds them to that restore.
+fn add_counts(event: &AuditEvent, operations: &mut [Operation]) {
+    if event.action.as_str() != DisclosureKind::Restore.action() || !event.result.as_str().is_empty() {
+        return;
+    }
+    let object = event.object.as_str();
+    let count = |key: &str| field(object, key)?.parse::<u64>().ok();
+    for operation in operations {
+        if let Operation::Restore(restore) = operation
+            && object.split(' ').nth(1) == Some(restore.report.restore.to_string().as_str())
+        {
+            restore.counts = count("records").zip(count("left")).map(|(written, left)| RecordCounts { written, left });
+        }
+    }
+}
+
 /// The operation that an event ends. A start is added to `starts`.
 fn operation(event: &AuditEvent, overview: &Overview, starts: &mut Starts) -> Option<Operation> {
     let (object, ended) = (event.object.as_str(), event.wall);
     match (event.action.as_str(), event.result.as_str()) {
         (RESTORE_ACTION, "") => {
             let operator = event.actor.as_str().to_owned();
-            Some(Operation::Restore(Restore { report: ReportRestore::from_object(object)?, operator, ended }))
+            Some(Operation::Restore(Restore { report: ReportRestore::from_object(object)?, operator, counts: None, ended }))
         }
         (RUN_START_ACTION, "") => {
             starts.entry(object.to_owned()).or_insert(event.wall);

@@ -94,6 +94,21 @@ pub struct Event {
     pub time: String,
 }
 
+/// The numbers of records that a restore wrote and left alone.
+#[derive(Clone, Copy)]
+pub(super) struct RecordCounts {
+    pub(super) written: u64,
+    pub(super) left: u64,
+}
+
+impl RecordCounts {
+    /// Omits a count of zero, which can also mean that no backup has seen the later changes.
+    fn describe(self) -> String {
+        let written = text::plural(self.written, "record written", "records written");
+        if self.left == 0 { written } else { format!("{written}, {} left alone", text::count(self.left)) }
+    }
+}
+
 impl Event {
     pub(super) fn new(event: &str, about: String, message: String, time: WallTime) -> Self {
         let (event, time) = (event.to_owned(), time.to_rfc3339());
@@ -105,9 +120,12 @@ impl Event {
     }
 
     /// The event for a restore in the audit log.
-    pub(super) fn restore(report: &ReportRestore, operator: &str, time: WallTime, sources: &[SourceSeen]) -> Self {
-        let outcome =
-            if report.failed == 0 { "succeeded".to_owned() } else { format!("failed (SR{:04})", report.failed) };
+    pub(super) fn restore(report: &ReportRestore, counts: Option<RecordCounts>, operator: &str, time: WallTime, sources: &[SourceSeen]) -> Self {
+        let outcome = match (report.failed, counts) {
+            (0, None) => "succeeded".to_owned(),
+            (0, Some(counts)) => format!("succeeded: {}", counts.describe()),
+            (code, _) => format!("failed (SR{code:04})"),
+        };
         let message = format!("{} by operator {operator} {outcome}", describe_restore(report.kind, report.snapshot));
         let about = format!("source {}", report.source);
         Self {

@@ -278,7 +278,7 @@ impl Monitor {
         for operation in &activity.operations {
             state.common.outbox.add_operation(operation, &overview, &state.alerts);
             if let Operation::Restore(it) = operation {
-                let event = Event::restore(&it.report, &it.operator, it.ended, &overview.sources);
+                let event = Event::restore(&it.report, it.counts, &it.operator, it.ended, &overview.sources);
                 state.announce(vec![event], false, &self.routes, now);
             }
         }

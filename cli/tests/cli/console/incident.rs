@@ -101,6 +101,31 @@ fn a_revert_keeps_other_edits_and_can_be_reviewed_and_undone_after_a_restart() {
 }
 
 #[test]
+fn a_deleted_root_leads_the_lists_and_is_reverted_with_its_parts() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    place.change("cmdb.db", SCHEMA);
+    place.run(&["source", "add", "cmdb", &place.url("cmdb.db")]).done();
+    let accident = "DELETE FROM port; DELETE FROM ci; DELETE FROM site WHERE id = 1; UPDATE site SET staffed = 1";
+    for change in ["", "UPDATE ci SET note = 'usual' WHERE id = 300", accident] {
+        place.change("cmdb.db", change);
+        place.run(&["backup", "cmdb"]).done();
+    }
+    let (_running, user) = visit(&place);
+    let (root, deleted) = ("Site Berlin deleted, with 600 parts", open(&user, "deleted"));
+    deleted.has(&[root, "host-1", "and 290 more", "601 deleted records"]);
+    follow(&user, &deleted, "Restore with its parts…").has(&["Restore 601 records"]);
+    follow(&user, &deleted, "Revert the whole event…").has(&["Revert 601 records"]);
+
+    let incident = open(&user, "incident");
+    incident.has(&["Suspect: 1 event", root, "Left alone: 1 event", "Site Paris changed"]);
+    open(&user, "revert?before=cmdb@latest~1&after=cmdb@latest&events=suspect&event=site:2&except=site:1").has(&["Revert 1 record"]);
+    let (plan, left) = (follow(&user, &incident, "Revert the unusual changes…"), ["Left alone", "1 changed record"]);
+    user.press(plan.has(&left), "Revert 601 records", &[]).has(&left);
+    assert_eq!(count(&place, "site WHERE staffed"), 2);
+}
+
+#[test]
 fn slow_undo_is_offered_only_for_a_restore_into_the_source() {
     let place = with_incident();
     std::fs::copy(place.path("cmdb.db"), place.path("copy.db")).unwrap();

@@ -1,8 +1,12 @@
 //! Views of records for browsing: one record with its history and references, and recently deleted records.
 
 pub mod deleted;
+#[doc(hidden)]
+pub mod deleted_roots;
 pub mod details;
 pub mod listing;
+#[doc(hidden)]
+pub mod outline;
 
 pub use deleted::Deleted;
 use strongroom_backup::snapshot::integrity::snapshot_graph;

@@ -1,6 +1,8 @@
 //! Explains a change by class, field, author and time, and lets a person select parts of it for a revert.
 
 pub mod changes;
+#[doc(hidden)]
+pub mod events;
 mod groups;
 pub mod selection;
 pub mod usual;

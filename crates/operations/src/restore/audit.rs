@@ -44,8 +44,8 @@ pub(super) struct Ended<'a> {
 pub(super) enum Contents<'a> {
     /// A whole snapshot.
     Snapshot { selected: &'a SelectedSnapshot, target: &'a str, masking: Option<Masking<'a>>, replaces: bool },
-    /// The records of a plan.
-    Records { reader: &'a SnapshotReader, source: SourceId, target: &'a str, plan: &'a Plan },
+    /// The records of a plan, and the number of changed records that it leaves alone.
+    Records { reader: &'a SnapshotReader, source: SourceId, target: &'a str, plan: &'a Plan, left: u64 },
     /// A safety copy. An undo needs no key, so its event refers to that of the restore.
     SafetyCopy { undoes: Option<RestoreId>, records: u64 },
 }
@@ -71,9 +71,9 @@ fn record_contents(client: &Client, ended: &Ended<'_>) -> Result<(), Failure> {
             let summary = format!("{} live={replaces}", details.summary(masking));
             (selected.head().source, summary, Some((&selected.reader, details)))
         }
-        Contents::Records { reader, source, target, plan } => {
+        Contents::Records { reader, source, target, plan, left } => {
             let details = planned_records(plan, target);
-            (source, format!("{} live=true", details.summary(None)), Some((reader, details)))
+            (source, format!("{} live=true left={left}", details.summary(None)), Some((reader, details)))
         }
         Contents::SafetyCopy { undoes, records } => {
             let row =

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use strongroom_backup::repair::partial::{
-    Carried, Conflict, FieldStates, Job, OnConflict, Outcome, PartialError, Plan, PlannedRecord, RestoreRequest,
+    Action, Carried, Conflict, FieldStates, Job, OnConflict, Outcome, PartialError, Plan, PlannedRecord, RestoreRequest,
     SafetyVault, Settled, Triple, carry_out, make_plan, make_rehearsed_plan, settle,
 };
 use strongroom_backup::snapshot::names::NameColumns;
@@ -180,7 +180,7 @@ impl Run<'_> {
                 let watch = audit::Watch { restore: undoes.unwrap_or(restore), source, ids: self.ids };
                 watch.records(self.client, self.target, undoes.is_none().then_some(&carried.plan));
             }
-            let (point, contents) = (self.about.point.as_ref(), self.contents(&plan));
+            let (point, contents) = (self.about.point.as_ref(), self.contents(carried.as_ref().map_or(&plan, |it| &it.plan)));
             audit::record(self.client, &Ended { restore, source, snapshot: *snapshot, point, kind, failure, contents });
         }
         Ok(Some(PartialReport { subject: self.about, restore, carried: carried?, took }))
@@ -188,7 +188,9 @@ impl Run<'_> {
 
     fn contents<'p>(&'p self, plan: &'p Plan) -> audit::Contents<'p> {
         if let Some((reader, source)) = self.origin {
-            return audit::Contents::Records { reader, source, target: &self.about.target, plan };
+            let skipped = plan.records.iter().filter(|it| it.action == Action::Skipped).count() as u64;
+            let left = self.intention.records_left() + skipped;
+            return audit::Contents::Records { reader, source, target: &self.about.target, plan, left };
         }
         let records = plan.records.iter().filter(|it| it.action.is_change()).count() as u64;
         audit::Contents::SafetyCopy { undoes: self.about.undoes, records }
