@@ -294,9 +294,12 @@ pub(crate) enum ProfileVerb {
 /// `profile show`.
 #[derive(Debug, Args)]
 pub(crate) struct ProfileShow {
-    /// Profile name or file
+    /// Profile name or file; or a source, also as SOURCE@latest, for the references that were inferred for it
     #[arg(value_name = "NAME|PATH")]
     pub(crate) profile: String,
+    /// Where snapshots are read from.
+    #[command(flatten)]
+    pub(crate) stored: Stored,
 }
 
 /// `backup`.

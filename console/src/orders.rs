@@ -113,7 +113,17 @@ impl Order {
                 revert::revert_selected(client, &SelectedRevert { selection, to, on_conflict, is_plan_only }, &is_own)
             }
             Work::RevertEvents { range, suspect, included, excluded } => {
-                let request = RevertRequest { range, transaction: None, filter: FilterRequest::default(), reapply: false, values: &[], ignored_columns: &[], to, on_conflict, is_plan_only };
+                let request = RevertRequest {
+                    range,
+                    transaction: None,
+                    filter: FilterRequest::default(),
+                    reapply: false,
+                    values: &[],
+                    ignored_columns: &[],
+                    to,
+                    on_conflict,
+                    is_plan_only,
+                };
                 let scope = Scope::Options(EventRequest { suspect: *suspect, included, excluded });
                 revert::revert_changes(client, &request, scope, &|_, subject, plan| is_own(subject, plan))
             }

@@ -22,6 +22,15 @@ pub(crate) struct Revert {
     /// URL of the target database, or the name of a source whose agent is on this host
     #[arg(long, value_name = "URL|SOURCE", env = "STRONGROOM_TO", hide_env_values = true)]
     pub(crate) to: String,
+    /// Select the events that made the snapshot suspect, each with all its connected changes
+    #[arg(long, conflicts_with_all = ["transaction", "reapply"])]
+    pub(crate) suspect: bool,
+    /// Select the whole event to which this record's change belongs; may be repeated
+    #[arg(long = "event", value_name = "CLASS:KEY")]
+    pub(crate) events: Vec<String>,
+    /// Leave out the event to which this record's change belongs; may be repeated
+    #[arg(long = "except-event", value_name = "CLASS:KEY")]
+    pub(crate) excluded_events: Vec<String>,
     /// Select only changes of this class, and what belongs to them; may be repeated
     #[arg(long = "class", value_name = "CLASS")]
     pub(crate) classes: Vec<String>,

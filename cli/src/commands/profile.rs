@@ -1,10 +1,10 @@
 //! `profile ls`, `profile show`.
 
 use serde::Serialize;
-use strongroom_backup::snapshot::profile::{known_profiles, parse_profile};
+use strongroom_backup::snapshot::profile::known_profiles;
 use strongroom_core::profile::Profile;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::read::profiles;
+use strongroom_operations::read::events::profile_or_inferred;
 
 use crate::app::App;
 use crate::args::ProfileShow;
@@ -56,9 +56,7 @@ pub(super) fn ls(app: &App) -> Result<Exit, Failure> {
 
 /// Prints a profile as it can be changed and given as a file.
 pub(super) fn show(options: &ProfileShow, app: &App) -> Result<Exit, Failure> {
-    let text = profiles::text(&options.profile)?;
-    let profile =
-        parse_profile(&text, &options.profile).attempt(|| "the profile can't be used").map_err(profiles::correct)?;
+    let (profile, text) = profile_or_inferred(&app.reading(&options.stored), &options.profile)?;
     app.output.result(text.trim_end());
     app.output.document(Schema::Profile, &ProfileDocument::new(profile, Some(&text)));
     Ok(Exit::Done)

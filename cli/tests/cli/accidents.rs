@@ -1,6 +1,7 @@
 //! Bad bulk changes: noticing, inspecting and reverting them.
 
 mod detection;
+mod events;
 mod inspection;
 mod property;
 mod readme;

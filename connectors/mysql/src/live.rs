@@ -195,7 +195,8 @@ impl LiveSession for MysqlSession {
                     inserter.push(&FeedRecord { record: row.as_bytes(), large: &[] }, &mut send)?;
                 }
                 inserter.flush(&mut send)?;
-                let mut rows = rows.iter().filter(|row| !stamped.is_empty() && row.values(key_columns(schema)).is_some());
+                let mut rows =
+                    rows.iter().filter(|row| !stamped.is_empty() && row.values(key_columns(schema)).is_some());
                 rows.try_for_each(|row| {
                     stamps::correction(schema, table, &stamped, row)?.map_or(Ok(()), |sql| send(&sql))
                 })

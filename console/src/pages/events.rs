@@ -32,7 +32,11 @@ fn title(labels: &Labels, event: &EventOutline) -> String {
     let EventOutline { root, verb, part_count, .. } = event;
     let record = record_label(root.name.as_deref(), root.key.as_deref());
     let title = format!("{} {record} {verb}", labels.one(&root.class));
-    if *part_count == 0 { title } else { format!("{title}, with {}", text::plural(*part_count as u64, "part", "parts")) }
+    if *part_count == 0 {
+        title
+    } else {
+        format!("{title}, with {}", text::plural(*part_count as u64, "part", "parts"))
+    }
 }
 
 fn outline(labels: &Labels, event: &EventOutline) -> Markup {
@@ -65,8 +69,11 @@ impl EventForm<'_> {
         let Self { context, source, snapshots: [before, after], .. } = *self;
         let Range { start, end } = positions(context);
         let is_listed = |selector: &str| groups.iter().flat_map(|it| &it.listed).any(|it| it.selector == selector);
-        let elsewhere: Vec<_> =
-            context.request.fields().filter(|&(field, it)| matches!(field, INCLUDED | EXCLUDED) && !is_listed(it)).collect();
+        let elsewhere: Vec<_> = context
+            .request
+            .fields()
+            .filter(|&(field, it)| matches!(field, INCLUDED | EXCLUDED) && !is_listed(it))
+            .collect();
         html! { @if !groups.is_empty() { form.card #events action={ (context.request.path) "#events" } {
             h2 { "What happened" }
             input type="hidden" name="before" value=(before);
@@ -85,8 +92,12 @@ impl EventForm<'_> {
 
     fn group(&self, events: &EventGroup) -> Markup {
         let (heading, hint, field, action) = match events.group {
-            Group::Suspect => ("Suspect", "These caused the alert, and are reverted with their parts.", EXCLUDED, "Leave out"),
-            Group::Connected => ("Connected", "The same request or job made these, so they are reverted too.", EXCLUDED, "Leave out"),
+            Group::Suspect => {
+                ("Suspect", "These caused the alert, and are reverted with their parts.", EXCLUDED, "Leave out")
+            }
+            Group::Connected => {
+                ("Connected", "The same request or job made these, so they are reverted too.", EXCLUDED, "Leave out")
+            }
             Group::LeftAlone => ("Left alone", "These are not reverted unless you include them.", INCLUDED, "Include"),
         };
         let rows = html! { @for it in &events.listed {
@@ -111,7 +122,8 @@ impl EventForm<'_> {
 pub(super) fn deleted_roots(source: &str, labels: &Labels, roots: &[DeletedRoot]) -> Markup {
     let row = |root: &DeletedRoot| {
         let ([before, after], selector) = (root.snapshots.map(|id| id.to_string()), root.event.selector.as_str());
-        let restore = link(&format!("/sources/{source}/restore"), [("snapshot", before.as_str()), ("record", selector)]);
+        let restore =
+            link(&format!("/sources/{source}/restore"), [("snapshot", before.as_str()), ("record", selector)]);
         let fields = [("before", before.as_str()), ("after", after.as_str()), (INCLUDED, selector)];
         let revert = link(&format!("/sources/{source}/revert"), fields);
         html! { tr {

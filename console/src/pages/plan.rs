@@ -53,7 +53,8 @@ pub(crate) fn restore(context: &Context<'_>, source: &str) -> Result<Response, F
 
 pub(crate) fn revert(context: &Context<'_>, source: &str) -> Result<Response, Failure> {
     context.require_records()?;
-    let [included, excluded] = [events::INCLUDED, events::EXCLUDED].map(|field| context.request.all(field).map(str::to_owned).collect::<Vec<_>>());
+    let [included, excluded] = [events::INCLUDED, events::EXCLUDED]
+        .map(|field| context.request.all(field).map(str::to_owned).collect::<Vec<_>>());
     let suspect = context.field("events") == Some("suspect");
     if suspect || !included.is_empty() || !excluded.is_empty() {
         let range = format!("{}..{}", context.required("before")?, context.required("after")?);

@@ -28,11 +28,20 @@ pub enum Caveat {
     NotCompared,
     /// A restore gives an account access that it does not have in the target now.
     ReopensAccess,
+    /// A record restore or a revert does not take back these changes of its interval.
+    LeftAlone,
 }
 
 impl Caveat {
-    const ALL: [Self; 6] =
-        [Self::NotConfirmed, Self::NotCaptured, Self::Adapted, Self::LeftOut, Self::NotCompared, Self::ReopensAccess];
+    const ALL: [Self; 7] = [
+        Self::NotConfirmed,
+        Self::NotCaptured,
+        Self::Adapted,
+        Self::LeftOut,
+        Self::NotCompared,
+        Self::ReopensAccess,
+        Self::LeftAlone,
+    ];
 
     /// The start of the message. Manifests store it, so it must not change.
     pub const fn label(self) -> &'static str {
@@ -43,6 +52,7 @@ impl Caveat {
             Self::LeftOut => "left out",
             Self::NotCompared => "not compared",
             Self::ReopensAccess => "reopens access",
+            Self::LeftAlone => "left alone",
         }
     }
 

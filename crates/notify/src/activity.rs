@@ -139,7 +139,9 @@ impl Activity {
         }
         if has_restores {
             // The counts precede the report, so the previous check may have passed them.
-            read(coordinator, first.saturating_sub(AUDIT_PAGE.into())..end, |_, event| add_counts(&event, &mut operations))?;
+            read(coordinator, first.saturating_sub(AUDIT_PAGE.into())..end, |_, event| {
+                add_counts(&event, &mut operations)
+            })?;
         }
         warnings.extend(damage.iter().filter_map(|(object, time)| Event::damage(object, *time, overview)));
         for source in &overview.sources {
@@ -174,7 +176,12 @@ fn operation(event: &AuditEvent, overview: &Overview, starts: &mut Starts) -> Op
     match (event.action.as_str(), event.result.as_str()) {
         (RESTORE_ACTION, "") => {
             let operator = event.actor.as_str().to_owned();
-            Some(Operation::Restore(Restore { report: ReportRestore::from_object(object)?, operator, counts: None, ended }))
+            Some(Operation::Restore(Restore {
+                report: ReportRestore::from_object(object)?,
+                operator,
+                counts: None,
+                ended,
+            }))
         }
         (RUN_START_ACTION, "") => {
             starts.entry(object.to_owned()).or_insert(event.wall);

@@ -120,7 +120,13 @@ impl Event {
     }
 
     /// The event for a restore in the audit log.
-    pub(super) fn restore(report: &ReportRestore, counts: Option<RecordCounts>, operator: &str, time: WallTime, sources: &[SourceSeen]) -> Self {
+    pub(super) fn restore(
+        report: &ReportRestore,
+        counts: Option<RecordCounts>,
+        operator: &str,
+        time: WallTime,
+        sources: &[SourceSeen],
+    ) -> Self {
         let outcome = match (report.failed, counts) {
             (0, None) => "succeeded".to_owned(),
             (0, Some(counts)) => format!("succeeded: {}", counts.describe()),

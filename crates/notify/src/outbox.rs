@@ -63,7 +63,8 @@ impl Outbox {
         }
         let note = match operation {
             Operation::Restore(restore) => {
-                Event::restore(&restore.report, restore.counts, &restore.operator, restore.ended, &overview.sources).text()
+                Event::restore(&restore.report, restore.counts, &restore.operator, restore.ended, &overview.sources)
+                    .text()
             }
             Operation::Backup(backup) => {
                 let RunOutcome::Failed { code } = backup.outcome else { return };

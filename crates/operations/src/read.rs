@@ -16,6 +16,8 @@ mod qualified_names;
 pub(crate) mod entities;
 pub(crate) mod record_selector;
 pub mod vocabulary;
+#[doc(hidden)]
+pub mod events;
 pub mod find;
 pub mod browse;
 pub mod upload_route;

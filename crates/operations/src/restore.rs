@@ -26,6 +26,7 @@ mod diagnosis;
 mod adaptation;
 mod advice;
 mod later;
+mod aftermath;
 pub mod verify;
 pub mod rescue;
 

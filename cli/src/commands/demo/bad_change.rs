@@ -25,7 +25,7 @@ pub(super) fn tell(teller: &mut Teller<'_>, cmdb: &dyn Cmdb) -> Result<bool, Fai
     cmdb.execute(LATER_EDITS)?;
     let edited = cmdb.count(EDITED)?;
     teller.say(&format!("Meanwhile, people have changed the model of {edited} of these devices."));
-    let reverted = teller.command(&["revert", &suspect.id, "--field", "device.serial", "--to", NAME, "--yes"])?;
+    let reverted = teller.command(&["revert", &suspect.id, "--suspect", "--to", NAME, "--yes"])?;
     let (damaged, kept) = (cmdb.count(DAMAGED)?, cmdb.count(EDITED)?);
     teller.say(&format!("  blank serial numbers: {}; later edits kept: {kept} of {edited}", number(damaged)));
     teller.command(&["backup", NAME, "--tag", "repaired"])?;

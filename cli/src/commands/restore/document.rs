@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::Value;
 use strongroom_backup::repair::partial::{Action, Conflict, FieldStates, Origin, Plan, PlannedRecord};
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::profile::RestoreStep;
@@ -257,7 +258,24 @@ pub(super) fn show_totals(output: &Output, plan: &Plan) {
     for refusal in &plan.refusals {
         output.say(format!("  refused: {}", text::shown(refusal)));
     }
-    values::show_findings(output, &plan.findings, true);
+    let others: Vec<Finding> = plan.findings.iter().filter(|it| left_alone(it).is_none()).cloned().collect();
+    values::show_findings(output, &others, true);
+    show_left_alone(output, plan);
+}
+
+/// The text of a finding about changes that a plan does not take back.
+fn left_alone(finding: &Finding) -> Option<&str> {
+    finding.message.strip_prefix(Caveat::LeftAlone.label())?.strip_prefix(": ")
+}
+
+fn show_left_alone(output: &Output, plan: &Plan) {
+    for (at, (finding, message)) in plan.findings.iter().filter_map(|it| Some((it, left_alone(it)?))).enumerate() {
+        if at == 0 {
+            output.say("Left alone:");
+        }
+        let warning = if finding.severity == Severity::Info { "" } else { "warning: " };
+        output.say(text::shown(&format!("  {warning}{}: {message}", finding.subject)));
+    }
 }
 
 /// The end of a partial restore.
@@ -320,6 +338,7 @@ pub(super) fn report(output: &Output, report: &PartialReport, to: &str, has_hook
         show_left(output, plan);
     }
     values::show_findings(output, &carried.findings, true);
+    show_left_alone(output, plan);
     let recovery = about.recovery(plan);
     if !has_hook {
         recovery::show_steps(output, &recovery);

@@ -6,8 +6,11 @@ use std::io::{BufWriter, ErrorKind, Write as _};
 use strongroom_backup::repair::partial::Plan;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
+use strongroom_operations::read::events::EventRequest;
 use strongroom_operations::restore::freeze::Freeze;
-use strongroom_operations::restore::revert::{RevertRange, RevertRequest, require_complete_with, revert};
+use strongroom_operations::restore::revert::{
+    RevertRange, RevertRequest, Scope, require_complete_with, revert_changes,
+};
 use strongroom_operations::restore::summary::{by_class, list_fields};
 use strongroom_operations::restore::{Destination, Subject, require_possible};
 use strongroom_report::csv;
@@ -58,7 +61,9 @@ fn revert_in(options: &Revert, app: &App, to: Destination<'_>) -> Result<Exit, F
     };
     let to = &to.shell_word(app);
     let (shortfall, freeze, resolved) = (Cell::new(None), Cell::new(None), Cell::new(None));
-    let report = revert(app, &request, &|range, subject, plan| {
+    let events =
+        EventRequest { suspect: options.suspect, included: &options.events, excluded: &options.excluded_events };
+    let report = revert_changes(app, &request, Scope::Options(events), &|range, subject, plan| {
         resolved.set(Some(range));
         shortfall.set(
             require_possible(plan).and_then(|()| require_complete_with(subject, plan, request.on_conflict, to)).err(),

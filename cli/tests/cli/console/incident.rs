@@ -119,7 +119,8 @@ fn a_deleted_root_leads_the_lists_and_is_reverted_with_its_parts() {
 
     let incident = open(&user, "incident");
     incident.has(&["Suspect: 1 event", root, "Left alone: 1 event", "Site Paris changed"]);
-    open(&user, "revert?before=cmdb@latest~1&after=cmdb@latest&events=suspect&event=site:2&except=site:1").has(&["Revert 1 record"]);
+    open(&user, "revert?before=cmdb@latest~1&after=cmdb@latest&events=suspect&event=site:2&except=site:1")
+        .has(&["Revert 1 record"]);
     let (plan, left) = (follow(&user, &incident, "Revert the unusual changes…"), ["Left alone", "1 changed record"]);
     user.press(plan.has(&left), "Revert 601 records", &[]).has(&left);
     assert_eq!(count(&place, "site WHERE staffed"), 2);

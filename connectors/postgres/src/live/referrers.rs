@@ -139,7 +139,8 @@ pub(super) fn dependents(
                     add(row.key(plan)?, row.key_text(&child.schema));
                     Ok(())
                 })?;
-            } else if let Some(position) = live.session.texts(&format!("SELECT c.ctid::text {clauses} ORDER BY 1 LIMIT 1"))?.pop()
+            } else if let Some(position) =
+                live.session.texts(&format!("SELECT c.ctid::text {clauses} ORDER BY 1 LIMIT 1"))?.pop()
             {
                 add(Vec::new(), format!("ctid={position}"));
             }

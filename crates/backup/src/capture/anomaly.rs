@@ -24,6 +24,7 @@ mod references;
 mod stale;
 mod state;
 mod class;
+mod connected;
 mod detector;
 
 pub use detector::Detection;

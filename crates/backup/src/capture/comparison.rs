@@ -8,6 +8,8 @@ use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::ManifestBody;
 use strongroom_model::text::{count, rough, shown};
 
+use crate::repair::events::{Suspicion, Symptom};
+
 /// The entry of a manifest's `source_position` that holds its [`Comparison`] as JSON.
 pub const MANIFEST_KEY: &str = "comparison";
 
@@ -194,6 +196,25 @@ impl Anomaly {
     pub fn new(kind: AnomalyKind, class: &str, records: u64, total: u64) -> Self {
         let class = class.to_owned();
         Self { kind, class, label: None, owner: None, field: None, filter: None, records, total, stale_after_ms: None }
+    }
+
+    /// The changes that it counts; `None` if no revert can take them back.
+    #[doc(hidden)]
+    pub fn suspicion(&self) -> Option<Suspicion> {
+        let symptom = match self.kind {
+            AnomalyKind::Emptied | AnomalyKind::Deleted => Symptom::Removed,
+            AnomalyKind::Replaced => Symptom::Replaced,
+            AnomalyKind::Flood => Symptom::Added,
+            AnomalyKind::Blanked => Symptom::Blanked(self.field.clone()?),
+            AnomalyKind::Overwritten | AnomalyKind::SoftDeleted => Symptom::Overwritten(self.field.clone()?),
+            AnomalyKind::Dropped | AnomalyKind::Stale | AnomalyKind::DamagedAgain => return None,
+        };
+        let condition = self
+            .filter
+            .as_ref()
+            .and_then(|it| it.split_once('='))
+            .map(|(column, value)| (column.to_owned(), value.to_owned()));
+        Some(Suspicion { class: self.class.clone(), symptom, condition })
     }
 }
 

@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use class::{ChangedClass, Translation};
 pub use filter::{ChangeFilter, ClassFilter, Part, overlaps};
 pub use step::Collector;
+pub(crate) use step::Step;
 use strongroom_connector::row::Row;
 use strongroom_connector::source::Finding;
 use strongroom_core::codec::Malformed;
@@ -59,6 +60,8 @@ pub struct RecordDelta {
     pub mixed: Vec<String>,
     /// Those other authors, as far as they are known.
     pub others: Vec<String>,
+    /// In a class without a key: how many further equal rows were added or removed.
+    pub(crate) extra_copies: u32,
 }
 
 impl RecordDelta {
@@ -81,7 +84,7 @@ impl RecordDelta {
         self.before.iter().chain(&self.after)
     }
 
-    fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.rows().map(|row| row.as_bytes().len()).sum()
     }
 

@@ -14,6 +14,7 @@ use strongroom_repository::decryptor;
 use strongroom_repository::store::DepotStore;
 
 use super::adaptation::AdaptationRequest;
+use super::aftermath::Aftermath;
 use super::diagnosis::Diagnosis;
 use super::later::Later;
 use super::session::{self, Approve, ConflictRule, PartialReport};
@@ -148,6 +149,7 @@ fn restore_from(
     let policy = Policy { changed, blocked, remake: true, overwrite_needed: options.overwrite_references };
     let rules = run.profile.as_ref().map(|profile| profile.references.clone()).unwrap_or_default();
     let later = Later { reader, head };
+    let aftermath = Aftermath::read(client, reader, &run.snapshot, &asked, &options.to);
     let request = FromSnapshot::new(&view, newest.as_ref(), &rules, asked, policy);
     let request = request.and_then(|it| it.with_profile(run.profile.as_ref()));
     let request = request.attempt(|| "can't resolve the snapshot's references")?;
@@ -159,6 +161,7 @@ fn restore_from(
     let request = request.with_finding(reader.journal_hint(client, &run.snapshot));
     let request = request.with_erasures(run.eraser.as_deref(), head.sequence);
     let request = request.with_default_policy(options.on_conflict.is_none());
+    let request = aftermath.apply(request);
     let mut details = options.details();
     details.extend(adaptation.details().chain(narrowing.request(&[]).details()));
     run.run(&request, details, options.is_plan_only, approve)

@@ -6,7 +6,8 @@ mod compat;
 use std::sync::Arc;
 
 use serde::Serialize;
-use strongroom_backup::repair::changeset::{ChangeSet, Collector, Purpose};
+use strongroom_backup::repair::changeset::{ChangeFilter, ChangeSet, Collector, Purpose};
+use strongroom_backup::repair::events::{Choice, Events};
 use strongroom_backup::repair::partial::{Action, Asked, Conflict, FromSnapshot, OnConflict, Plan, Policy};
 use strongroom_backup::snapshot::key_changes::KeyChanges;
 use strongroom_backup::snapshot::view::RecordChange;
@@ -29,12 +30,13 @@ use super::snapshot_run::SnapshotRun;
 use crate::Client;
 use crate::installation::observer::Operation;
 use crate::read::change_filter::{FilterRequest, collect_between, split_range};
+use crate::read::events::{self, EventRequest};
 use crate::read::incident::selection::{Selection, Span};
 use crate::read::reader::journal::SourceJournal;
 use crate::read::reader::{SnapshotReader, locate};
 use crate::read::upload_route::UploadRoute;
 #[doc(hidden)]
-pub use compat::require_complete;
+pub use compat::{require_complete, revert};
 
 /// The changes to revert.
 pub struct RevertRequest<'a> {
@@ -85,6 +87,15 @@ impl RevertRange {
         let taken = ends.map(|end| transaction.map_or(end.manifest.head().started, |it| it.time));
         Self { before, after, reapply, transaction: transaction.map(|it| it.id), taken }
     }
+
+    /// The command for all changes of the range. `to` is quoted already.
+    fn command(&self, source: &str, to: &str) -> String {
+        let range = match self.transaction {
+            Some(id) => format!("{} --transaction {}", text::quoted(source), text::quoted(&id.to_string())),
+            None => [self.before, self.after].map(text::short).join(".."),
+        };
+        format!("strongroom revert {range}{} --to {to}", if self.reapply { " --reapply" } else { "" })
+    }
 }
 
 #[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
@@ -95,13 +106,15 @@ fn transaction_text<S: serde::Serializer>(id: &Option<TransactionId>, serializer
 /// Receives the plan, and decides whether it is carried out.
 pub type ApproveRevert<'a> = &'a dyn Fn(RevertRange, &Subject, &Plan) -> Result<bool, Failure>;
 
-/// Reverts or reapplies changes. Returns `None` if the plan was not approved.
-pub fn revert(
-    client: &Client,
-    request: &RevertRequest<'_>,
-    approve: ApproveRevert<'_>,
-) -> Result<Option<PartialReport>, Failure> {
-    open_and_run(client, request, None, approve)
+/// What chooses the changes of a revert.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub enum Scope<'a> {
+    /// The request's filter or, if any of these options is given, whole events.
+    Options(EventRequest<'a>),
+    /// A person's selection in a list, instead of the request's filter.
+    Listed(&'a Selection),
 }
 
 /// Changes that a person has selected in a list.
@@ -138,21 +151,22 @@ pub fn revert_selected(
         on_conflict,
         is_plan_only,
     };
-    open_and_run(client, &request, Some(selection), &|_, subject, plan| approve(subject, plan))
+    revert_changes(client, &request, Scope::Listed(selection), &|_, subject, plan| approve(subject, plan))
 }
 
-/// A selection takes the place of the request's filter.
-fn open_and_run(
+/// Reverts or reapplies changes. Returns `None` if the plan was not approved.
+#[doc(hidden)]
+pub fn revert_changes(
     client: &Client,
     request: &RevertRequest<'_>,
-    selection: Option<&Selection>,
+    scope: Scope<'_>,
     approve: ApproveRevert<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
     if let Some(id) = request.transaction {
         let [before, after] = points_around(request.range, id)?;
         let reader = SnapshotReader::open(&after, client)?;
         let ends = [reader.snapshot(client, &before)?, reader.snapshot(client, &after)?];
-        return run(client, &reader, ends, request, selection, approve);
+        return run(client, &reader, ends, request, scope, approve);
     }
     let (earlier, later) = split_range(request.range)?;
     let reader = SnapshotReader::open(&later, client)?;
@@ -163,7 +177,7 @@ fn open_and_run(
     };
     let open = |manifest| reader.decryptor().snapshot(reader.manifests(), manifest);
     open(first)
-        .and_then(|first| run(client, &reader, [first, open(last)?], request, selection, approve))
+        .and_then(|first| run(client, &reader, [first, open(last)?], request, scope, approve))
         .map_err(|failure| Diagnosis::of(client, &reader, last.head(), &failure).advise(failure))
 }
 
@@ -238,7 +252,7 @@ fn run(
     reader: &SnapshotReader,
     ends: [OpenSnapshot; 2],
     request: &RevertRequest<'_>,
-    selection: Option<&Selection>,
+    scope: Scope<'_>,
     approve: ApproveRevert<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
     let began = client.clock.monotonic();
@@ -253,10 +267,6 @@ fn run(
     let run = SnapshotRun::of(client, reader, wanted, to)?;
     UploadRoute::refuse(client, &run.snapshot, "revert", &["--against", &text::short(other.manifest.head().snapshot)])?;
     let (view, profile, wanted) = (run.snapshot.view()?, run.profile.as_ref(), &run.snapshot.manifest);
-    let (filter, selected) = match selection {
-        Some(selection) => crate::read::incident::changes::filter(client, reader, [&run.snapshot, &other], selection)?,
-        None => (request.filter.resolve(&[&other.view()?, &view])?, request.filter.details()),
-    };
     let adaptation = AdaptationRequest { values, ignored_columns, new_keys: false };
     let resolved = adaptation.resolve(&view)?;
 
@@ -264,9 +274,15 @@ fn run(
     other.heed(Arc::clone(&progress));
     let watch = client.track(Operation::Query, "comparing the snapshots".to_owned(), &progress);
     let ends = if reapply { [&other, &run.snapshot] } else { [&run.snapshot, &other] };
+    let events = events::between(reader, ends, &progress)?;
+    let (filter, choice, selected) = resolve(client, reader, ends, &events, request, scope)?;
     let collector = Collector::new(&view, profile, &filter, purpose).map(|it| it.with_key_changes(key_changes));
     let mut changes = collect_between(reader, ends, collector, &filter, &progress)?;
-    drop((watch, other));
+    if !reapply {
+        events.spare_bookkeeping(&mut changes);
+    }
+    let remainder = events.left_by(&changes, choice.as_ref(), &range.command(request.range, &to.shell_word(client)));
+    drop((watch, other, events, choice));
     let side = if reapply { "after" } else { "before" };
     changes.point = transaction.map(|id| text::quoted(&format!("{}@{side}:{id}", request.range)));
     if !wanted.head().complete && transaction.is_none() && request.filter.kinds.is_empty() {
@@ -284,6 +300,7 @@ fn run(
     let records = records.attempt(|| "can't resolve the snapshot's references")?;
     let records = records
         .with_changes(&changes)
+        .with_remainder(remainder)
         .with_adaptation(resolved)
         .with_later(&later)
         .with_erasures(run.eraser.as_deref(), wanted.head().sequence)
@@ -296,6 +313,42 @@ fn run(
     details.extend(to.role.map(|role| format!("--role {role}")));
     let report = run.run(&records, details, request.is_plan_only, &|subject, plan| approve(range, subject, plan))?;
     Ok(report.map(|report| PartialReport { took: client.clock.monotonic().since(began), ..report }))
+}
+
+/// The filter for a scope, the chosen events if it has any, and its description for an approver.
+fn resolve(
+    client: &Client,
+    reader: &SnapshotReader,
+    ends @ [before, after]: [&OpenSnapshot; 2],
+    events: &Events,
+    request: &RevertRequest<'_>,
+    scope: Scope<'_>,
+) -> Result<(ChangeFilter, Option<Choice>, Vec<String>), Failure> {
+    let options = match scope {
+        Scope::Options(options) => options,
+        Scope::Listed(selection) => {
+            let (filter, details) = crate::read::incident::changes::filter(client, reader, ends, selection)?;
+            return Ok((filter, None, details));
+        }
+    };
+    let [wanted, other] = if request.reapply { [after, before] } else { ends };
+    let typed = request.filter.resolve(&[&other.view()?, &wanted.view()?])?;
+    if !options.is_given() {
+        return Ok((typed, None, request.filter.details()));
+    }
+    if typed.classes.is_some() || typed.names_authors() {
+        return Err(Failure::new(
+            Code::Usage,
+            "events are reverted whole, so they can't be combined with other filters",
+        )
+        .advise(
+            "Leave events out with --except-event CLASS:KEY, or select only with --class, --field, --where and --by.",
+        ));
+    }
+    let choice = options.choose(events, after)?;
+    let mut filter = events.filter(&choice);
+    filter.part = typed.part;
+    Ok((filter, Some(choice), [options.details(), request.filter.details()].concat()))
 }
 
 /// The key changes of the transaction that led to a point. Between snapshots they are not known.

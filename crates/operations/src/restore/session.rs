@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use strongroom_backup::repair::partial::{
-    Action, Carried, Conflict, FieldStates, Job, OnConflict, Outcome, PartialError, Plan, PlannedRecord, RestoreRequest,
-    SafetyVault, Settled, Triple, carry_out, make_plan, make_rehearsed_plan, settle,
+    Action, Carried, Conflict, FieldStates, Job, OnConflict, Outcome, PartialError, Plan, PlannedRecord,
+    RestoreRequest, SafetyVault, Settled, Triple, carry_out, make_plan, make_rehearsed_plan, settle,
 };
 use strongroom_backup::snapshot::names::NameColumns;
 use strongroom_backup::snapshot::profile::Recovery;
@@ -180,7 +180,8 @@ impl Run<'_> {
                 let watch = audit::Watch { restore: undoes.unwrap_or(restore), source, ids: self.ids };
                 watch.records(self.client, self.target, undoes.is_none().then_some(&carried.plan));
             }
-            let (point, contents) = (self.about.point.as_ref(), self.contents(carried.as_ref().map_or(&plan, |it| &it.plan)));
+            let (point, contents) =
+                (self.about.point.as_ref(), self.contents(carried.as_ref().map_or(&plan, |it| &it.plan)));
             audit::record(self.client, &Ended { restore, source, snapshot: *snapshot, point, kind, failure, contents });
         }
         Ok(Some(PartialReport { subject: self.about, restore, carried: carried?, took }))

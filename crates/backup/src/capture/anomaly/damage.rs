@@ -52,6 +52,13 @@ impl DamagedRecords {
         Ok(all)
     }
 
+    pub(super) fn forget(&mut self, ids: &IdFunctions, class: &CachedClass<'_>, record: &[u8]) {
+        let fingerprint = KeyPlan::new(class.schema()).and_then(|plan| self.fingerprint(ids, class, &plan, record));
+        if let Some(at) = fingerprint.and_then(|it| self.fingerprints.binary_search(&it).ok()) {
+            self.fingerprints.remove(at);
+        }
+    }
+
     pub(super) const fn count(&self) -> u64 {
         self.fingerprints.len() as u64
     }

@@ -10,6 +10,7 @@ use strongroom_core::profile::Span;
 use strongroom_core::time::WallTime;
 
 use super::class::ClassCheck;
+use super::connected::revise;
 use super::count::ClassPair;
 use super::history::{History, Measure, Period};
 use super::judge::{Judge, Judgement};
@@ -103,6 +104,9 @@ pub(crate) fn detect(input: &Input<'_>, state: Option<DetectionState>) -> Detect
         warnings: Vec::new(),
     };
     detector.check_classes();
+    if let Some((old, new)) = old.as_ref().zip(new.as_ref()) {
+        detector.revise_by_events([old, new]);
+    }
     detector.check_staleness();
     detector.check_restored_records();
     detector.check_references(old.as_ref().zip(new.as_ref()));
@@ -172,6 +176,20 @@ impl Detector<'_> {
         }
     }
 
+    fn revise_by_events(&mut self, snapshots: [&CachedSnapshot<'_>; 2]) {
+        let (input, classes) = (self.input, self.new);
+        let is_explicit = |name: &str| {
+            classes.get(name).is_some_and(|class| input.settings.thresholds.iter().any(|it| it.enables(class.schema())))
+        };
+        let (anomalies, evidence) = (&mut self.comparison.anomalies, &mut self.finding.evidence);
+        if let Err(error) =
+            revise(snapshots, input.profile.map(AppliedProfile::profile), anomalies, evidence, &is_explicit)
+        {
+            self.warnings
+                .push(Finding::warning("connected changes", format!("are not watched: in the agent's cache, {error}")));
+        }
+    }
+
     /// Whether a new class has the columns of a dropped one, and about as many records.
     fn is_renamed(&self, class: &str) -> bool {
         let Some(before) = self.input.before(class) else { return false };
@@ -223,8 +241,14 @@ impl Detector<'_> {
         let added = new.iter().flat_map(|it| &it.schema().columns).filter(|it| old.schema().column(it.id).is_none());
         history.new_columns.extend(added.map(|column| (column.name.clone(), period.until)));
         let pair = ClassPair { ids: self.input.ids, old, new, rules, history: &history, period };
-        let result =
-            ClassCheck { pair, captured, restores: self.restores, open: samples(&self.state.open, name) }.run()?;
+        let result = ClassCheck {
+            pair,
+            snapshots: [self.old, self.new],
+            captured,
+            restores: self.restores,
+            open: samples(&self.state.open, name),
+        }
+        .run()?;
         let root = new.map(|new| new.entry().root);
         if self.state.evidence(name).any(|it| matches!(it, Evidence::Root(good) if Some(*good) == root)) {
             return Ok(Some(result.totals));

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use strongroom_connector::assigned_ids::has_assigned_ids;
+use strongroom_connector::row::Row;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::record::Codec;
 use strongroom_core::tree::reader::TreeReader;
@@ -31,6 +32,9 @@ pub(super) struct Sample {
     pub population: Option<DamagedRecords>,
     /// The deleted records, if they can come back only with other ids.
     pub contents: Option<DeletedContents>,
+    /// Whether no threshold counted the records. Any state but the damaged one then counts as repaired.
+    #[serde(default)]
+    is_connected: bool,
 }
 
 /// A record before and after the damage. A digest is `None` if the record did not exist.
@@ -62,7 +66,39 @@ impl Sample {
         // Duplicates in a class without a key can't be told apart.
         items.retain(|item| item.good != item.bad);
         let contents = DeletedContents::collect(pair, measure, &fields)?;
-        Ok(Self { kind, records: count.records, fields, items, population: None, contents })
+        Ok(Self { kind, records: count.records, fields, items, population: None, contents, is_connected: false })
+    }
+
+    /// Records that belong to a suspect event.
+    pub(super) fn connected(
+        ids: &IdFunctions,
+        classes: [&CachedClass<'_>; 2],
+        kind: AnomalyKind,
+        fields: Vec<FieldName>,
+        keys: Vec<Vec<u8>>,
+    ) -> Result<Self, ViewError> {
+        let ([mut old, mut new], mut items) = (classes.map(|class| Probe::new(ids, Some(class))), Vec::new());
+        for key in keys {
+            items.push(Item { good: old.read(&key, &fields)?, bad: new.read(&key, &fields)?, key });
+        }
+        items.retain(|item| item.good != item.bad);
+        Ok(Self {
+            kind,
+            records: items.len() as u64,
+            fields,
+            items,
+            population: None,
+            contents: None,
+            is_connected: true,
+        })
+    }
+
+    /// Stops watching a record whose change was intended. `row` is its newest state.
+    pub(super) fn forget(&mut self, ids: &IdFunctions, class: &CachedClass<'_>, key: &[u8], row: &Row) {
+        self.items.retain(|item| item.key != key);
+        if let Some(population) = &mut self.population {
+            population.forget(ids, class, row.as_bytes());
+        }
     }
 
     /// Whether nearly no record is still damaged, and at least half are as before. The others were edited since.
@@ -80,7 +116,8 @@ impl Sample {
         let is_of_field = |it: &Self| matches!(it.kind, AnomalyKind::Blanked | AnomalyKind::Overwritten);
         let is_repeated = is_of_field(self) && earlier.iter().any(|it| is_of_field(it) && it.fields == self.fields);
         let mut columns = self.fields.iter().filter_map(|field| class.schema().column_named(&field.column));
-        let may_differ = is_repeated || is_restored && is_of_field(self) && columns.any(has_assigned_ids);
+        let may_differ =
+            self.is_connected || is_repeated || is_restored && is_of_field(self) && columns.any(has_assigned_ids);
         let (mut probe, size) = (Probe::new(ids, Some(class)), self.items.len() as u64);
         let (mut damaged, mut other) = (0, 0);
         for item in &self.items {
@@ -94,7 +131,7 @@ impl Sample {
             }
         }
         let remaining = self.population.as_ref().map(|all| all.remaining(ids, class)).transpose()?;
-        Ok(size > 0 && remaining.is_none_or(|it| self.tolerates(it)))
+        Ok((size > 0 || self.is_connected) && remaining.is_none_or(|it| self.tolerates(it)))
     }
 
     /// Whether the finding may close while so many records are still damaged.
@@ -138,7 +175,7 @@ fn stable_columns(pair: &ClassPair<'_>) -> Result<Vec<FieldName>, ViewError> {
         let (field, value) = (FieldName::new(&column.name, None), ColumnValue::of(column, &example));
         let is_time = matches!(column.codec, Codec::Timestamp | Codec::TimestampZone)
             || value.cell.is_some_and(|cell| cell.wall_time(column.codec).is_some());
-        let churn = pair.history.expected(&Measure::Changed(field.clone()), pair.period);
+        let churn = pair.history.churn(&field, pair.period);
         let is_stable = !is_time && churn < pair.old.entry().records.div_ceil(4);
         if is_stable && pair.rules.counted(&column.name).is_data() && value.object(Some(pair.old)).is_none() {
             fields.push(field);

@@ -51,7 +51,7 @@ pub(super) struct OpenFinding {
     pub period: Period,
     /// The counts of the suspect classes, which become routine if it is accepted.
     pub counts: BTreeMap<String, Vec<(Measure, u64)>>,
-    /// For each anomaly, its class and how to recognise the repair.
+    /// For each anomaly and each kind of connected damage, its class and how to recognise the repair.
     pub evidence: Vec<(String, Evidence)>,
 }
 

@@ -85,14 +85,19 @@ impl ChangedClass {
             || self.rule.is_history(|field| Field::new(&self.schema, field)?.inline_text(row.as_bytes()))
     }
 
-    pub(super) fn is_history(&self, delta: &RecordDelta) -> bool {
+    /// Whether the application rebuilds or discards the records by itself.
+    pub(crate) const fn is_computed(&self) -> bool {
+        matches!(self.role, Role::Derived | Role::Transient)
+    }
+
+    pub(crate) fn is_history(&self, delta: &RecordDelta) -> bool {
         let is_history =
             |row: &Row| self.rule.is_history(|field| Field::new(&self.schema, field)?.inline_text(row.as_bytes()));
         delta.rows().all(is_history)
     }
 
     /// Whether a record exists and is not marked as deleted.
-    pub(super) fn is_active(&self, row: Option<&Row>) -> bool {
+    pub(crate) fn is_active(&self, row: Option<&Row>) -> bool {
         row.is_some_and(|row| !is_soft_deleted(self.rule.deleted.as_ref(), &self.schema, row))
     }
 

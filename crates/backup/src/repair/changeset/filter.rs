@@ -23,6 +23,8 @@ pub struct ChangeFilter {
     pub part: Option<Part>,
     /// For each of these classes, only the records with these encoded keys.
     pub keys: BTreeMap<String, BTreeSet<Vec<u8>>>,
+    /// For each of these classes, exactly these records and, of a changed record, these fields.
+    pub(crate) records: BTreeMap<String, BTreeMap<Vec<u8>, Vec<String>>>,
 }
 
 /// Which changes of one class are wanted.

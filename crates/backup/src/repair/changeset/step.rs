@@ -30,23 +30,23 @@ const AUTHORS_SHOWN_MAX: usize = 10;
 type Visit<'v> = dyn FnMut(Vec<u8>, RecordDelta, &[Authorship]) -> Result<(), ChangeSetError> + 'v;
 
 /// Two snapshots.
-struct Step<'a, S> {
-    before: &'a SnapshotView<'a, S>,
-    after: &'a SnapshotView<'a, S>,
-    authors: Option<Authors>,
-    progress: &'a Progress,
+pub(crate) struct Step<'a, S> {
+    pub before: &'a SnapshotView<'a, S>,
+    pub after: &'a SnapshotView<'a, S>,
+    pub authors: Option<Authors>,
+    pub progress: &'a Progress,
 }
 
 impl<'a, S: ObjectStore> Step<'a, S>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    fn sides(&self, name: &str) -> [Option<ClassView<'a, S>>; 2] {
+    pub(crate) fn sides(&self, name: &str) -> [Option<ClassView<'a, S>>; 2] {
         [self.before, self.after].map(|view| view.classes().find(|class| class.name() == name))
     }
 
     /// Visits the changes of a class. A column that one snapshot lacks counts as unchanged.
-    fn read(&self, class: &ChangedClass, visit: &mut Visit<'_>) -> Result<(), ChangeSetError> {
+    pub(crate) fn read(&self, class: &ChangedClass, visit: &mut Visit<'_>) -> Result<(), ChangeSetError> {
         let (name, plan) = (class.schema.name.as_str(), KeyPlan::new(&class.schema));
         let [old, new] = self.sides(name);
         let [mut from_old, mut from_new] = [&old, &new]
@@ -56,6 +56,8 @@ where
         let row = |class: Option<&ClassView<'_, S>>, record: Option<&[u8]>| {
             class.zip(record).map(|(class, it)| class.row(it)).transpose()
         };
+        // Equal rows of a keyless class follow each other, and are visited as one change.
+        let mut held: Option<(Vec<u8>, RecordDelta, Vec<Authorship>)> = None;
         let mut take = |before: Option<&[u8]>, after: Option<&[u8]>| -> Result<(), ChangeSetError> {
             let (before, after) = (row(old.as_ref(), before)?, row(new.as_ref(), after)?);
             let entries = self.authors.as_ref().map(|it| it.of(name, before.as_ref(), after.as_ref())).transpose()?;
@@ -66,7 +68,12 @@ where
             }
             let Some(row) = before.as_ref().or(after.as_ref()).filter(|_| before != after) else { return Ok(()) };
             let key = plan.as_ref().map_or_else(|| Ok(row.as_bytes().to_vec()), |plan| row.key(plan))?;
-            visit(key, RecordDelta { before, after, ..RecordDelta::default() }, &entries.unwrap_or_default())
+            if let Some((_, delta, _)) = held.as_mut().filter(|it| it.1.before == before && it.1.after == after) {
+                delta.extra_copies += 1;
+                return Ok(());
+            }
+            let next = (key, RecordDelta { before, after, ..RecordDelta::default() }, entries.unwrap_or_default());
+            held.replace(next).map_or(Ok(()), |(key, delta, entries)| visit(key, delta, &entries))
         };
         let mut result = Ok(());
         let mut each = |_: &str, _: RecordChange, before: Option<&[u8]>, after: Option<&[u8]>| {
@@ -75,7 +82,8 @@ where
             }
         };
         compare(self.before, self.after, Some(name), self.progress, Some(&mut each))?;
-        result
+        result?;
+        held.map_or(Ok(()), |(key, delta, entries)| visit(key, delta, &entries))
     }
 }
 
@@ -251,7 +259,7 @@ where
             };
             let mut class = ChangedClass::new(schema, self.profile, self.filter.of(name));
             let is_guarded = purpose != Purpose::Inspect && !class.is_named();
-            let skips_history = self.skips_history() && !class.is_named();
+            let skips_history = self.skips_history() && !class.is_named() && !self.filter.records.contains_key(name);
             class.filter.take_if(|_| skips_history && !matches!(class.role, Role::Curated | Role::Discovered));
             if incomparable.iter().any(|it| it == name) {
                 if class.filter.is_some() {
@@ -296,7 +304,14 @@ where
     /// The part of a change that the filter selects.
     fn selected(&self, class: &ChangedClass, key: &[u8], delta: &RecordDelta) -> Option<RecordDelta> {
         let (filter, purpose) = (class.filter.as_ref()?, self.set.purpose);
-        let is_wanted = self.filter.part.is_none_or(|part| part.contains(key))
+        let is_in_part = self.filter.part.is_none_or(|part| part.contains(key));
+        if let Some(records) = self.filter.records.get(&class.schema.name) {
+            let fields = records.get(key).filter(|_| is_in_part)?;
+            let whole = (delta.kind() != RecordChange::Changed).then(|| delta.clone());
+            return whole
+                .or_else(|| class.narrow(delta, purpose, &|field| fields.iter().any(|it| overlaps(it, field))));
+        }
+        let is_wanted = is_in_part
             && self.filter.keys.get(&class.schema.name).is_none_or(|keys| keys.contains(key))
             && !(self.skips_history() && class.is_history(delta))
             && filter.matches(&delta.rows().map(|row| (&class.schema, row)).collect::<Vec<_>>());

@@ -39,7 +39,10 @@ pub(super) fn planned_class(
         return Err(why.clone());
     }
     if let Some(keys) = keys
-        && !live.uniques.iter().any(|it| it.columns.len() == keys.len() && keys.iter().all(|id| it.columns.contains(id)))
+        && !live
+            .uniques
+            .iter()
+            .any(|it| it.columns.len() == keys.len() && keys.iter().all(|id| it.columns.contains(id)))
     {
         let names: Vec<&str> = keys.iter().filter_map(|id| snapshot.column(*id)).map(|c| c.name.as_str()).collect();
         return Err(format!("its records have the key {}, which is not a unique key in the target", names.join(", ")));

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::live::{CommitReport, Intent, LiveSession, LiveTarget, RecordKey};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::source::{Finding, Severity, SourceError};
@@ -13,6 +14,7 @@ use strongroom_core::id::{RestoreId, SnapshotId};
 
 use super::assigned_ids::match_copy;
 use super::error::PartialError;
+use super::keyless::LiveCopies;
 use super::plan::{Action, Plan, PlannedRecord};
 use super::planning::{plan_in, rejections_of};
 use super::recovery::find_out;
@@ -81,7 +83,9 @@ pub struct Carried {
 impl Carried {
     /// The plan's warnings, such as those about related records that stay missing, and the findings of the run.
     pub fn all_findings(&self) -> Vec<Finding> {
-        self.plan.findings.iter().filter(|it| it.severity != Severity::Info).chain(&self.findings).cloned().collect()
+        let is_repeated =
+            |it: &&Finding| it.severity != Severity::Info || Caveat::of(&it.message) == Some(Caveat::LeftAlone);
+        self.plan.findings.iter().filter(is_repeated).chain(&self.findings).cloned().collect()
     }
 }
 
@@ -102,19 +106,22 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
     plan.findings.clone_from(&agreed.findings);
     silence(&mut cached, &plan, &job.intention.context().rules)?;
     let dangling = dangling_referrers(&mut cached, &plan, job.intention)?;
+    let copies = LiveCopies::read(&mut cached, &plan, job.intention)?;
     for steps in batches(&plan) {
         (job.observer)(PartialStep::Write)?;
-        write_batch(cached.session, &plan, steps)?;
+        write_batch(&mut cached, &plan, steps)?;
         advance(job.progress, steps.len())?;
     }
     (job.observer)(PartialStep::Check)?;
     cached.session.check()?;
-    let ReadBack { saved, context, altered } = read_back(&mut cached, &plan, job.intention)?;
+    let ReadBack { saved, context, altered } = read_back(&mut cached, &plan, job.intention, &copies)?;
     if let Some((_, error)) = altered.into_iter().next() {
         return Err(error);
     }
     let context = RestoreContext { dangling, ids: session.id_map(), ..context };
-    let mut findings = move_sequences(session.as_mut(), &plan)?;
+    let mut findings = plan.partly_written();
+    plan.findings.retain(|it| !findings.contains(it));
+    findings.extend(move_sequences(session.as_mut(), &plan)?);
     let mut records_written = saved.len() as u64;
     if saved.is_empty() {
         session.roll_back()?;

@@ -3,7 +3,7 @@
 //! The wanted state comes from the snapshot, the live state from the target, and their common base from the source's
 //! newest snapshot.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 
 use strongroom_connector::assigned_ids::IdMap;
@@ -30,6 +30,7 @@ use super::session::CachedSession;
 use super::snapshot::{KeyedRows, Rows, SnapshotRows};
 use super::unique_rules::duplicates;
 use crate::repair::changeset::{ChangeFilter, ChangeSet, overlaps};
+use crate::repair::events::{Events, Remainder};
 use crate::snapshot::entity::{Entities, EntityLinks};
 use crate::snapshot::erasure::Eraser;
 use crate::snapshot::profile::{OmittedColumns, rebuild_steps_of};
@@ -51,6 +52,8 @@ where
     asked: Asked,
     adaptation: Adaptation,
     changes: Option<&'a ChangeSet>,
+    events: Option<(&'a Events, &'a str)>,
+    records_left: Cell<u64>,
     filter: ChangeFilter,
     findings: Vec<Finding>,
     policy: Policy,
@@ -81,6 +84,8 @@ where
             later: None,
             erasures: None,
             changes: None,
+            events: None,
+            records_left: Cell::default(),
             findings: Vec::new(),
             filter: ChangeFilter::default(),
             profile: None,
@@ -133,6 +138,22 @@ where
     #[must_use]
     pub fn with_filter(self, filter: ChangeFilter) -> Self {
         Self { filter, ..self }
+    }
+
+    /// Uses the events after the snapshot to complete deleted records, and reports the rest. `command` reverts them all.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_events(self, events: &'a Events, command: &'a str) -> Self {
+        Self { events: Some((events, command)), ..self }
+    }
+
+    /// Reports what a revert leaves of its interval.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_remainder(mut self, remainder: Remainder) -> Self {
+        self.findings.extend(remainder.findings);
+        self.records_left.set(remainder.records);
+        self
     }
 
     /// Adds a finding about the snapshot to the plan.
@@ -218,6 +239,9 @@ where
     fn add_class(&self, selection: &mut Selection<'_, '_>, name: &str) -> Result<(), PartialError> {
         let class = selection.class(name)?;
         let (Some(number), Some(table)) = (selection.plan_class(&class), class.target()) else { return Ok(()) };
+        if self.rows.schema(name).is_some_and(ClassSchema::is_keyless) {
+            return selection.add_keyless_class(&class);
+        }
         // The digests differ wherever either side has a value in a converted column.
         let converted = table.map.converted.iter().flat_map(|(from, to)| [from.id, to.id]);
         let mut common: Vec<_> = table.map.same.iter().copied().chain(converted).collect();
@@ -293,6 +317,10 @@ where
         self.asked.classes.iter().map(String::as_str).collect()
     }
 
+    fn records_left(&self) -> u64 {
+        self.records_left.get()
+    }
+
     fn policy(&self) -> Policy {
         self.policy
     }
@@ -333,8 +361,11 @@ where
             first_keys,
             changes,
             filter,
+            events: self.events,
+            records_left: &self.records_left,
             policy,
             is_target_empty,
+            has_default_policy: self.has_default_policy,
         };
         let mut selection = Selection::new(inputs, session);
         for name in asked.classes.iter().filter(|name| rows.schema(name).is_some()) {

@@ -163,7 +163,11 @@ impl Waiting<'_> {
                     }
                     let may_wait = |column: &ColumnId| may_wait(class, *column);
                     let columns: Vec<ColumnId> = reference.columns.iter().copied().filter(may_wait).collect();
-                    if !may_be_null || columns.is_empty() || record.action == Action::Delete || is_copy(&record.triple.key) {
+                    if !may_be_null
+                        || columns.is_empty()
+                        || record.action == Action::Delete
+                        || is_copy(&record.triple.key)
+                    {
                         return None;
                     }
                     late.extend(columns);

@@ -26,10 +26,18 @@ pub struct Dependencies {
     pub(super) roots: HashSet<usize>,
     /// The nodes of key changes. If one is skipped, whatever has its key is another record.
     pub(super) rekeyed: HashSet<usize>,
+    /// The nodes that no rule selected. Their conflicts never stop a restore.
+    pub(super) optional: HashSet<usize>,
     pub(super) edges: Vec<(usize, Dependency, usize)>,
 }
 
 impl Dependencies {
+    /// Whether a plan skips only optional records.
+    pub(super) fn skips_only_optional(&self, plan: &Plan) -> bool {
+        let optional = self.optional.iter().filter_map(|node| plan.records.get((*self.records.get(*node)?)?));
+        optional.filter(|it| it.action == Action::Skipped).count() as u64 == plan.count(Action::Skipped)
+    }
+
     /// The records that a plan still writes although they depend on a skipped one, each with its conflict.
     pub(super) fn orphans(&self, plan: &Plan) -> BTreeMap<usize, Conflict> {
         let position = |node: usize| self.records.get(node).copied().flatten();

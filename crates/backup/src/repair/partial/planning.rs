@@ -10,6 +10,7 @@ use super::assigned_ids;
 use super::cascades::Cascades;
 use super::conflict::Conflict;
 use super::error::PartialError;
+use super::keyless::is_copy;
 use super::plan::{Action, OnConflict, Plan, Policy, Triple};
 use super::planner::judge;
 use super::request::{Gathered, RestoreRequest};
@@ -93,6 +94,13 @@ pub(super) fn plan_in(
         facts.seen.extend(rejections.get(&(triple.class, triple.key.clone())).map(|it| (at, it.clone())));
     }
     let mut plan = judge(gathered.classes, gathered.triples, &facts, policy);
+    if plan.is_stopped && !dependencies.optional.is_empty() {
+        let triples = plan.records.iter().map(|record| record.triple.clone()).collect();
+        let lenient = judge(plan.classes.clone(), triples, &facts, Policy { blocked: OnConflict::Skip, ..policy });
+        if dependencies.skips_only_optional(&lenient) {
+            plan = lenient;
+        }
+    }
     while !plan.is_stopped && plan.count(Action::Skipped) > 0 {
         let mut orphans = dependencies.orphans(&plan);
         orphans.extend(cascades.orphans(&plan));
@@ -116,6 +124,7 @@ pub(super) fn plan_in(
 fn lock_deletions(session: &mut CachedSession<'_>, gathered: &Gathered) -> Result<(), PartialError> {
     for (number, class) in gathered.classes.iter().enumerate() {
         let own = gathered.triples.iter().filter(|triple| triple.class == number && triple.wanted.is_none());
+        let own = own.filter(|triple| !is_copy(&triple.key));
         let deleted: Vec<(&Triple, &Row)> = own.filter_map(|triple| Some((triple, triple.live.as_ref()?))).collect();
         let keys: Vec<Vec<Value>> =
             deleted.iter().filter_map(|(_, row)| row.values(key_columns(&class.live.schema))).collect();

@@ -140,6 +140,12 @@ pub trait RestoreRequest: Known {
         Ok(Vec::new())
     }
 
+    /// The number of records that changed in the same interval, and that the last plan leaves as they are.
+    #[doc(hidden)]
+    fn records_left(&self) -> u64 {
+        0
+    }
+
     /// What may be done.
     fn policy(&self) -> Policy;
 

@@ -8,11 +8,14 @@ mod changes;
 mod classes;
 mod cleared;
 mod counterparts;
+mod deletion;
 mod entity_parts;
 mod erasures;
 mod extra_parts;
 mod extracted;
 mod key_changes;
+mod multisets;
+mod namesakes;
 mod natural_keys;
 mod new_keys;
 mod omissions;
@@ -21,7 +24,7 @@ mod referrers;
 mod removals;
 mod triples;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem::take;
 use std::ops::{Index, IndexMut};
@@ -39,6 +42,7 @@ pub(super) use self::erasures::Erasures;
 use self::omissions::Omissions;
 use super::conflict::Conflict;
 use super::error::PartialError;
+use super::keyless::label;
 use super::options::{Adaptation, LaterSnapshots};
 use super::orphans::{Dependencies, Dependency};
 use super::plan::{Origin, Policy};
@@ -47,6 +51,7 @@ use super::request::{Asked, Gathered};
 use super::session::{CachedSession, RECORDS_MAX, ROW_BYTES_MAX, too_much};
 use super::snapshot::{KeyedRows, Rows};
 use crate::repair::changeset::{ChangeFilter, ChangeSet};
+use crate::repair::events::Events;
 use crate::snapshot::entity::EntityLinks;
 use crate::snapshot::field::is_soft_deleted;
 use crate::snapshot::identity::Likeness;
@@ -69,9 +74,14 @@ pub(super) struct Inputs<'a> {
     pub(super) adaptation: &'a Adaptation,
     pub(super) first_keys: &'a RefCell<HashMap<String, i64>>,
     pub(super) changes: Option<&'a ChangeSet>,
+    /// The events after the snapshot, and the command that reverts them all.
+    pub(super) events: Option<(&'a Events, &'a str)>,
+    /// Receives the number of their records that are left as they are.
+    pub(super) records_left: &'a Cell<u64>,
     pub(super) filter: &'a ChangeFilter,
     pub(super) policy: Policy,
     pub(super) is_target_empty: bool,
+    pub(super) has_default_policy: bool,
 }
 
 /// The position of a node.
@@ -135,7 +145,7 @@ struct Node {
 
 impl Node {
     fn name(&self) -> String {
-        format!("{}:{}", self.class.schema.name, self.row.key_text(&self.class.schema))
+        format!("{}:{}", self.class.schema.name, label(&self.class.schema, &self.row))
     }
 
     /// The target's row, if that is the same record.
@@ -270,6 +280,9 @@ impl<'a, 's> Selection<'a, 's> {
 
     /// Adds the related records, and returns all that are written.
     pub(super) fn finish(mut self) -> Result<(Gathered, Dependencies), PartialError> {
+        // Under new keys, a reference that no rule describes would not be mapped.
+        let mut pending =
+            self.inputs.events.filter(|_| self.inputs.asked.with_owned && !self.inputs.adaptation.new_keys);
         while self.gathered.refusals.is_empty() {
             // A record that is both owned and referenced counts as owned, so the walk goes down first.
             while !self.downward.is_empty() {
@@ -285,16 +298,22 @@ impl<'a, 's> Selection<'a, 's> {
             }
             self.admit_waiting()?;
             if self.downward.is_empty() && self.upward.is_empty() {
+                if let Some((events, _)) = pending.take() {
+                    self.add_consequences(events)?;
+                    continue;
+                }
                 self.settle_derived_records()?;
                 self.find_extra_parts()?;
                 self.allocate_keys()?;
                 self.report_omissions();
+                self.report_remainder();
                 break;
             }
         }
         self.build_triples()?;
         self.check_key_changes()?;
         self.check_removals()?;
+        self.check_namesakes()?;
         self.extract_records()?;
         Ok((self.gathered, self.dependencies))
     }

@@ -43,7 +43,10 @@ fn is_together(plan: &Plan, one: &Step, other: &Step) -> bool {
         (Step::Write { late: x, .. }, Step::Write { late: y, .. }) => x.is_empty() && y.is_empty(),
         _ => discriminant(one) == discriminant(other),
     };
-    is_alike && a.action == b.action && a.triple.class == b.triple.class && deletes_copy(plan, one) == deletes_copy(plan, other)
+    is_alike
+        && a.action == b.action
+        && a.triple.class == b.triple.class
+        && deletes_copy(plan, one) == deletes_copy(plan, other)
 }
 
 /// Writes one batch of steps, in their order.

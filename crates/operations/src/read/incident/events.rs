@@ -25,7 +25,12 @@ pub struct EventGroup {
 }
 
 /// The groups that have events between the snapshot `earlier` and a suspect one.
-pub fn list(client: &Client, later: &SelectedSnapshot, earlier: &str, positions: Range<usize>) -> Result<Vec<EventGroup>, Failure> {
+pub fn list(
+    client: &Client,
+    later: &SelectedSnapshot,
+    earlier: &str,
+    positions: Range<usize>,
+) -> Result<Vec<EventGroup>, Failure> {
     let (first, progress) = (later.reader.snapshot(client, earlier)?, Arc::default());
     let _tracker = client.track(Operation::Query, "grouping the changes".to_owned(), &progress);
     let found = events::between(&later.reader, [&first, &later.snapshot], &progress)?;

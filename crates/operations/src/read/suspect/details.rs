@@ -1,10 +1,12 @@
 //! Reads what made a snapshot suspect, and writes the commands that revert it.
 
 use crate::installation::write_login;
+use crate::read::events;
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_backup::capture::comparison::{Anomaly, AnomalyKind, Comparison};
 use strongroom_backup::snapshot::masking::is_masked;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::JournalCheck;
 use strongroom_core::time::WallTime;
@@ -18,6 +20,8 @@ use crate::read::upload_route::UploadRoute;
 
 /// The most anomalies in one message.
 const ANOMALIES_SHOWN: usize = 8;
+/// Events are named only among this many changes, so that `status` stays quick.
+const NAMED_CHANGES_MAX: u64 = 100_000;
 /// The engine that has no partial restores.
 const FILES_ENGINE: &str = "files";
 
@@ -30,6 +34,9 @@ pub struct SuspectChange {
     pub snapshot: SnapshotId,
     /// One sentence for each, such as "IP addresses: 180 of 180 deleted, by user sync".
     pub descriptions: Vec<String>,
+    /// The largest events behind them, such as "site Albany deleted, with 180 parts".
+    #[doc(hidden)]
+    pub events: Vec<String>,
     /// The shell commands that revert them.
     pub revert_commands: Vec<String>,
     /// Whether those commands only write files, which the user loads with the product's upload wizard.
@@ -57,18 +64,20 @@ impl SuspectChange {
         let users = comparison.previous.and_then(|previous| authors::phrases(reader, [previous, snapshot], shown).ok());
         let mut users = users.unwrap_or_default().into_iter();
         let describe = |anomaly: &Anomaly| format!("{anomaly}{}", users.next().unwrap_or_default());
-        let target =
-            std::cell::LazyCell::new(|| write_login::target_words(client, &manifests.name(manifest.head().source)));
-        let command = |arguments: &Vec<String>| {
-            let words: Vec<String> = arguments.iter().map(|word| text::quoted(word)).collect();
-            format!("strongroom revert {} {} --to {}", text::short(snapshot), words.join(" "), *target)
+        let has_changes = comparison.anomalies.iter().any(|it| it.suspicion().is_some());
+        let command = || {
+            let target = write_login::target_words(client, &manifests.name(manifest.head().source));
+            format!("strongroom revert {} --suspect --to {target}", text::short(snapshot))
         };
+        let is_small = comparison.added + comparison.changed + comparison.removed <= NAMED_CHANGES_MAX;
+        let events =
+            comparison.previous.filter(|_| has_changes && is_small).and_then(|it| titles(reader, [it, snapshot]).ok());
         let can_revert = body.engine != FILES_ENGINE && !is_masked(&body);
         let upload = UploadRoute::of(client, &body.engine);
         let revert_commands: Vec<String> = match upload {
             _ if !can_revert => Vec::new(),
             Some(route) => export_commands(route, &comparison, snapshot),
-            None => comparison.revert_arguments().iter().map(command).collect(),
+            None => Vec::from_iter(has_changes.then(command)),
         };
         let is_beyond_revert = |it: &Anomaly| {
             it.kind == AnomalyKind::Dropped
@@ -77,6 +86,7 @@ impl SuspectChange {
         let journal = body.journal().filter(|it| it.until.is_some() && !matches!(it.check, JournalCheck::Failed(_)));
         Ok(Self {
             snapshot,
+            events: events.unwrap_or_default(),
             has_journal: journal.is_some(),
             before_gap: journal.and_then(|it| it.gap.and(it.until)),
             descriptions: comparison.anomalies.iter().map(describe).collect(),
@@ -88,10 +98,17 @@ impl SuspectChange {
         })
     }
 
-    /// The first descriptions, on one line.
+    /// The events and the first descriptions, on one line.
     pub fn summary(&self) -> String {
-        abridged(&self.descriptions)
+        [self.events.as_slice(), &[abridged(&self.descriptions)]].concat().join("; ")
     }
+}
+
+fn titles(reader: &SnapshotReader, ends: [SnapshotId; 2]) -> Result<Vec<String>, Failure> {
+    let manifests = reader.manifests();
+    let [before, after] = ends.map(|id| reader.decryptor().snapshot(manifests, manifests.select(&id.to_string())?));
+    let (before, after) = (before?, after?);
+    Ok(events::suspect_titles(&events::between(reader, [&before, &after], &Progress::default())?, &after))
 }
 
 /// The commands that export the damaged records as they were before a snapshot.

@@ -55,7 +55,8 @@ impl PendingChange {
         let (mut edited, mut mixed, mut has_clean_field) = (BTreeSet::new(), BTreeSet::new(), false);
         let mut merged = merge(table.schema(), wanted, expected, live, &mut |field, is_edited| {
             if class.is_automatic(field) {
-                return !is_edited;
+                // The application numbers its history rows by this member, and those stay.
+                return !is_edited && !matches!(field.rsplit_once('.'), Some((_, "version")));
             } else if is_edited {
                 edited.insert(field.to_owned());
             } else if self.is_mixed(field) {

@@ -143,7 +143,13 @@ impl Selection<'_, '_> {
         Ok(())
     }
 
-    fn push_missing(&mut self, id: NodeId, table: &Table, class: usize, row: &Row) -> Result<Vec<NodeId>, PartialError> {
+    fn push_missing(
+        &mut self,
+        id: NodeId,
+        table: &Table,
+        class: usize,
+        row: &Row,
+    ) -> Result<Vec<NodeId>, PartialError> {
         let (node, values, mut pushed) = (&self.nodes[id], content(row, &table.compared), Vec::new());
         if node.live().is_some() || node.origin.is_none() {
             return Ok(pushed);
@@ -200,7 +206,7 @@ impl Selection<'_, '_> {
         for (row, count) in rows.values() {
             *stored.entry(identity(&table.map.translate(self.session.session, row)?)).or_default() += count;
         }
-        let (deletes, mut extra, mut deleted) = (self.inputs.asked.delete_extra, 0_u64, Vec::<Row>::new());
+        let (deletes, mut extra, mut surplus) = (self.inputs.asked.delete_extra, 0_u64, Vec::<Row>::new());
         if !self.inputs.adaptation.new_keys {
             self.session.scan(&table.planned.live, &mut |row| {
                 let row = Row::of_encoded(row).map_err(|error| SourceError::Key(error.into()))?;
@@ -208,14 +214,14 @@ impl Selection<'_, '_> {
                     *count -= 1;
                 } else if filter.matches(&[(table.schema(), &row)]) {
                     extra += u64::from(!deletes);
-                    deleted.extend((deletes && deleted.len() <= RECORDS_MAX).then_some(row));
+                    surplus.extend((deletes && surplus.len() <= RECORDS_MAX).then_some(row));
                 }
                 Ok(())
             })?;
         }
-        deleted.sort_by_cached_key(identity);
+        surplus.sort_by_cached_key(identity);
         self.gathered.extra += extra;
-        self.add_deletions(class, deleted);
+        self.add_deletions(class, surplus);
         self.add_named(name, rows.into_iter().map(|(key, (row, _))| (key, row)).collect())
     }
 }

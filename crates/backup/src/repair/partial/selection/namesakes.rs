@@ -187,7 +187,8 @@ impl Selection<'_, '_> {
             let is_active = !is_soft_deleted(class.rule.deleted.as_ref(), &class.schema, &row);
             let value = content(&row, &key.columns);
             let replacements = added.remove(&value).unwrap_or_default();
-            if is_active && !lacks_parent && key.is_filled(row.as_bytes()) && (has_evidence || !replacements.is_empty()) {
+            if is_active && !lacks_parent && key.is_filled(row.as_bytes()) && (has_evidence || !replacements.is_empty())
+            {
                 claims.push(Claim { node, row, value, replacements });
             }
         }
@@ -195,7 +196,12 @@ impl Selection<'_, '_> {
     }
 
     /// The target's rows that have the claimed values. Drops the claims whose values identify no record.
-    fn holders(&mut self, table: &Table, key: &NaturalKey<'_>, claims: &mut Vec<Claim>) -> Result<Holders, PartialError> {
+    fn holders(
+        &mut self,
+        table: &Table,
+        key: &NaturalKey<'_>,
+        claims: &mut Vec<Claim>,
+    ) -> Result<Holders, PartialError> {
         if let Some(holders) = self.look_up_holders(table, key, claims)? {
             claims.retain(|it| holders.contains_key(&it.value) || !it.replacements.is_empty());
             self.keep_identifying(table, key, claims)?;
@@ -258,7 +264,12 @@ impl Selection<'_, '_> {
     }
 
     /// Keeps the claims whose value no other record had in the snapshot. An inferred key must hold for the whole class.
-    fn keep_identifying(&self, table: &Table, key: &NaturalKey<'_>, claims: &mut Vec<Claim>) -> Result<(), PartialError> {
+    fn keep_identifying(
+        &self,
+        table: &Table,
+        key: &NaturalKey<'_>,
+        claims: &mut Vec<Claim>,
+    ) -> Result<(), PartialError> {
         if claims.is_empty() {
             return Ok(());
         }
@@ -297,11 +308,12 @@ impl Selection<'_, '_> {
         {
             return Ok(false);
         }
-        Ok(class.schema.is_keyless() || self.inputs.rows.row(&schema.name, &table.key(holder)?)?.is_none_or(|stored| {
-            // The namesake may have got the key of another deleted record.
-            let likeness = table.identity.compare(stored.as_bytes(), holder.as_bytes());
-            matches!(likeness, Likeness::Different | Likeness::Doubtful)
-        }))
+        Ok(class.schema.is_keyless()
+            || self.inputs.rows.row(&schema.name, &table.key(holder)?)?.is_none_or(|stored| {
+                // The namesake may have got the key of another deleted record.
+                let likeness = table.identity.compare(stored.as_bytes(), holder.as_bytes());
+                matches!(likeness, Likeness::Different | Likeness::Doubtful)
+            }))
     }
 
     /// A record comes back only if its replacement goes. It conflicts if that has been deleted since.

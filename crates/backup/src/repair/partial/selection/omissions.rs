@@ -85,7 +85,8 @@ impl Selection<'_, '_> {
         let missing = missing.union(&self.waiting).copied().filter(|id| is_missing(id) && !owned.contains(id));
         let (keyless, keyed): (Vec<NodeId>, Vec<NodeId>) =
             missing.partition(|id| self.nodes[*id].class.schema.is_keyless());
-        let state = if self.is_copying() { "not in the target, and not copied" } else { "deleted too, and not restored" };
+        let state =
+            if self.is_copying() { "not in the target, and not copied" } else { "deleted too, and not restored" };
         warn("related records", state, self.list(keyed.into_iter()), "Restore them with --record CLASS:KEY");
         let next = "Restore them with --class CLASS --where COLUMN=VALUE";
         warn("related records", state, self.list(keyless.into_iter()), next);

@@ -1,0 +1,175 @@
+//! Whole accidents in a product that has no profile and no foreign keys, beside other people's work.
+
+use crate::harness::Place;
+
+const TABLES: &str = r#"
+    CREATE TABLE subnets (id INTEGER PRIMARY KEY, name TEXT, description TEXT, deleted INT);
+    CREATE TABLE addresses (id INTEGER PRIMARY KEY, subnetId INT, hostname TEXT, description TEXT, owner TEXT, ports INT);
+    CREATE TABLE locks (id INTEGER PRIMARY KEY, itemtype TEXT, items_id INT, reason TEXT);
+    CREATE TABLE actions (actionid INTEGER PRIMARY KEY, name TEXT, status INT);
+    CREATE TABLE conditions (conditionid INTEGER PRIMARY KEY, actionid INT, conditiontype INT, value TEXT);
+    CREATE TABLE maps (id INTEGER PRIMARY KEY, name TEXT, layout TEXT);
+    CREATE TABLE ids (table_name TEXT PRIMARY KEY NOT NULL, nextid INT);
+    CREATE TABLE sweeper (id INTEGER PRIMARY KEY, tablename TEXT, value INT);
+    INSERT INTO subnets VALUES (11, 'Office', 'first floor', 0), (12, 'Servers', 'basement', 0), (13, 'Lab', 'annex', 0);
+    WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 180)
+        INSERT INTO addresses SELECT i, 11 + i % 3, 'host-' || i, 'about ' || i, 'ops', 1 + i % 12 FROM n;
+    INSERT INTO locks VALUES (1, 'Subnet', 11, 'audit'), (2, 'Address', 11, 'audit'), (3, 'Address', 3, 'audit');
+    INSERT INTO actions VALUES (1, 'page', 0), (2, 'mail', 0);
+    INSERT INTO conditions VALUES (1, 1, 7, '11'), (2, 2, 7, '12'), (3, 2, 4, '11'), (4, 2, 5, 'text');
+    INSERT INTO maps VALUES (1, 'campus', '{"nodes":[{"type":"subnet","id":11},{"type":"subnet","id":12}],"zoom":11}');
+    INSERT INTO ids VALUES ('addresses', 180), ('subnets', 13)"#;
+
+const DELETE_OFFICE: &str = r#"
+    DELETE FROM subnets WHERE id = 11; DELETE FROM addresses WHERE subnetId = 11; DELETE FROM locks WHERE id IN (1, 3);
+    DELETE FROM conditions WHERE conditionid = 1; UPDATE actions SET status = 1 WHERE actionid = 1;
+    UPDATE maps SET layout = '{"nodes":[{"type":"subnet","id":12}],"zoom":11}'"#;
+
+const PURGE_ORDER: &str = "INSERT INTO sweeper VALUES (1, 'subnets', 11)";
+
+/// The deleted address has 11 ports, and the deleted lock is on the address 11. Neither has to do with the subnet 11.
+const GOOD_WORK: &str = "DELETE FROM addresses WHERE id = 70; DELETE FROM locks WHERE id = 2;
+    INSERT INTO addresses VALUES (181, 12, 'new', 'a new one', 'ops', 2); UPDATE ids SET nextid = 181 WHERE nextid = 180;
+    UPDATE subnets SET description = 'moved upstairs' WHERE id = 12; UPDATE addresses SET hostname = 'renamed' WHERE id = 4";
+
+/// A room with a snapshot before and after some changes.
+fn after(changes: &[&str]) -> Place {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    place.source("app", TABLES);
+    place.run(&["backup", "app"]).done();
+    place.change("app.db", &changes.join(";"));
+    place.run(&["backup", "app"]).done();
+    place
+}
+
+fn rows(database: &rusqlite::Connection) -> std::collections::BTreeSet<String> {
+    let mut all = std::collections::BTreeSet::new();
+    for table in ["subnets", "addresses", "locks", "actions", "conditions", "maps", "ids", "sweeper"] {
+        let mut statement = database.prepare(&format!("SELECT * FROM {table}")).unwrap();
+        all.extend(statement.query_map([], |row| Ok(format!("{table} {row:?}"))).unwrap().map(Result::unwrap));
+    }
+    all
+}
+
+#[track_caller]
+fn assert_has_only(place: &Place, changes: &[&str]) {
+    let expected = rusqlite::Connection::open_in_memory().unwrap();
+    expected.execute_batch(&format!("{TABLES};{}", changes.join(";"))).unwrap();
+    let (expected, found) = (rows(&expected), rows(&rusqlite::Connection::open(place.path("app.db")).unwrap()));
+    assert!(expected == found, "missing {:#?}, extra {:#?}", &expected - &found, &found - &expected);
+}
+
+/// Runs the command that follows some words in an output.
+fn follow(place: &Place, output: &str, words: &str) -> String {
+    let command = output.lines().find_map(|line| line.split_once(&format!("{words}: strongroom ")));
+    let command = command.unwrap_or_else(|| panic!("{output}")).1;
+    place.run(&command.split(' ').chain(["--yes"]).collect::<Vec<_>>()).done().out
+}
+
+fn revert(place: &Place, options: &[&str]) -> crate::harness::Ran {
+    place.run(&[&["revert", "app@latest", "--to", "app", "--yes"], options].concat())
+}
+
+#[test]
+fn the_printed_revert_repairs_a_whole_deletion_and_nothing_else() {
+    let place = after(&[DELETE_OFFICE, PURGE_ORDER, GOOD_WORK]);
+    let status = place.run(&["status"]).ended_with(1).out;
+    assert!(status.contains("subnets Office deleted, with 65 parts"), "{status}");
+    let said = follow(&place, &status, "To revert it");
+    assert_has_only(&place, &[PURGE_ORDER, GOOD_WORK]);
+    for text in ["suspect events", "connected changes", "events left alone", "subnetId refers to subnets", "sweeper:1"]
+    {
+        assert!(said.contains(text), "{text}: {said}");
+    }
+    follow(&place, &said, "all new rows of this class");
+    assert_has_only(&place, &[GOOD_WORK]);
+    place.run(&["backup", "app"]).done();
+    assert!(!place.run(&["status"]).out.contains("suspect"));
+}
+
+#[test]
+fn a_bulk_edit_is_reverted_with_its_other_fields_but_without_work_on_its_records() {
+    let import = "UPDATE addresses SET description = '', owner = iif(id <= 8, '', owner) WHERE id <= 60";
+    let place = after(&[import, GOOD_WORK]);
+    revert(&place, &["--suspect"]).done();
+    assert_has_only(&place, &[GOOD_WORK]);
+}
+
+#[test]
+fn a_soft_deleted_parent_and_added_copies_belong_to_the_event() {
+    let merge = "UPDATE subnets SET deleted = 1 WHERE id = 11; INSERT INTO subnets VALUES (14, 'Copy', '', 0);
+        UPDATE addresses SET subnetId = 14 WHERE subnetId = 11";
+    let place = after(&[merge, GOOD_WORK]);
+    revert(&place, &["--suspect"]).done();
+    assert_has_only(&place, &[GOOD_WORK]);
+}
+
+#[test]
+fn a_filtered_revert_names_the_rest_and_the_finding_stays_open() {
+    let place = after(&[DELETE_OFFICE]);
+    let said = revert(&place, &["--class", "addresses"]).done().out;
+    assert!(said.contains("warning: subnets: 1 deleted") && said.contains("actions: status changed in 1"), "{said}");
+    place.run(&["backup", "app"]).done();
+    assert!(place.run(&["status"]).ended_with(1).out.contains("is suspect"));
+    follow(&place, &said, "some of them");
+    assert_has_only(&place, &[]);
+    place.run(&["backup", "app"]).done();
+    assert!(!place.run(&["status"]).out.contains("suspect"));
+}
+
+#[test]
+fn events_are_included_and_left_out_by_any_of_their_records() {
+    let place = after(&[DELETE_OFFICE, "DELETE FROM locks WHERE id = 2"]);
+    assert!(revert(&place, &["--event", "locks:9"]).err.contains("such as subnets:11"));
+    revert(&place, &["--suspect", "--class", "locks"]).ended_with(2);
+    revert(&place, &["--suspect", "--except-event", "addresses:3", "--event", "locks:2"]).done();
+    assert_has_only(&place, &[DELETE_OFFICE]);
+    place.run(&["backup", "app"]).done();
+    assert!(revert(&place, &["--suspect"]).ended_with(2).err.contains("is not suspect"));
+}
+
+#[test]
+fn counters_and_queues_are_reverted_only_by_name() {
+    let place = after(&[DELETE_OFFICE, PURGE_ORDER, GOOD_WORK]);
+    assert!(revert(&place, &[]).done().out.contains("nextid changed in 1 (counters of keys)"));
+    assert_has_only(&place, &[PURGE_ORDER, "UPDATE ids SET nextid = 181 WHERE nextid = 180"]);
+    revert(&place, &["--class", "ids", "--class", "sweeper"]).done();
+    assert_has_only(&place, &[]);
+}
+
+#[test]
+fn with_owned_restores_what_the_deletion_took_and_cleared() {
+    let place = after(&[DELETE_OFFICE, GOOD_WORK]);
+    place.run(&["backup", "app"]).done();
+    let restore = |record| ["restore", "app@latest~2", "--record", record, "--with-owned", "--to", "app", "--yes"];
+    let part = place.json(&restore("addresses:3"));
+    assert_eq!(part["records_written"], 2, "{part}");
+    assert!(part["findings"].to_string().contains("left alone: 59 deleted"), "{part}");
+    place.run(&restore("subnets:11")).done();
+    assert_has_only(&place, &[GOOD_WORK]);
+}
+
+#[test]
+fn an_inferred_part_that_cannot_be_written_does_not_stop_the_restore() {
+    let place = after(&[DELETE_OFFICE]);
+    let later =
+        "CREATE UNIQUE INDEX one ON addresses (hostname); UPDATE addresses SET hostname = 'host-6' WHERE id = 1";
+    place.change("app.db", later);
+    let ran = place.run(&["restore", "app@latest~1", "--record", "subnets:11", "--with-owned", "--to", "app", "--yes"]);
+    assert!(ran.out.contains("addresses:6"), "{}", ran.out);
+    assert_has_only(&place, &["DELETE FROM addresses WHERE id = 6", later]);
+}
+
+#[test]
+fn inferred_references_are_printed_as_a_profile_that_works() {
+    let place = after(&[DELETE_OFFICE]);
+    let rules = place.run(&["profile", "show", "app"]).done().out;
+    assert!(rules.contains("column = \"subnetId\"\ntarget = \"subnets\"") && !rules.contains("ports"), "{rules}");
+    assert!(rules.contains(r#"when = { "conditiontype" = "7" }"#) && rules.contains(".nodes[*].id"), "{rules}");
+    std::fs::write(place.path("own.toml"), rules).unwrap();
+    place.run(&["source", "set", "app", "--profile", "own.toml"]).done();
+    place.change("app.db", "DELETE FROM subnets WHERE id = 13");
+    place.run(&["backup", "app"]).done();
+    assert!(place.run(&["verify", "app@latest"]).out.contains("subnetId"));
+}

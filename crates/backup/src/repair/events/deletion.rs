@@ -1,0 +1,143 @@
+//! Finds what the deletion of one record took and cleared. That is less than its event: one device of a deleted site does
+//! not bring back the others. Pure.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use super::grouping::Events;
+use super::interval::{ChangeId, Fate};
+use super::links::{Basis, Link};
+
+/// A change that a deletion caused.
+#[derive(Default)]
+pub(crate) struct Consequence {
+    /// The change through which it was found.
+    pub cause: Option<ChangeId>,
+    /// The fields to put back, if the record survived.
+    pub fields: Vec<String>,
+    /// The deleted records that must exist again before it is taken back.
+    pub needs: Vec<ChangeId>,
+}
+
+impl Events {
+    /// The consequences of deleting some records. `with_dependants` adds the records that can't exist without one of their
+    /// parts, and `with_references` the deleted records that any of these refer to by an inferred reference.
+    pub(crate) fn consequences(
+        &self,
+        records: &[ChangeId],
+        with_dependants: bool,
+        with_references: bool,
+    ) -> BTreeMap<ChangeId, Consequence> {
+        let named: Vec<ChangeId> = records.iter().copied().filter(|id| self[*id].fate <= Fate::Hidden).collect();
+        let ancestors = self.ancestors(&named, &|_| true);
+        let is_cleared = |it: &&Link| self[it.parent].fate == Fate::Removed && self[it.child].fate == Fate::Edited;
+        let clearing: HashSet<_> = self.links.iter().filter(is_cleared).map(|it| it.kind(&self.interval)).collect();
+        let (mut found, mut pending) = (BTreeMap::<_, Consequence>::new(), Vec::new());
+        pending.extend(named.iter().map(|id| (*id, None)));
+        while !pending.is_empty() {
+            let mut above = BTreeMap::new();
+            while let Some((id, cause)) = pending.pop() {
+                if found.contains_key(&id) {
+                    continue;
+                }
+                found.insert(id, Consequence { cause, ..Consequence::default() });
+                // If the deletion only cleared this reference in other records, it did not delete this one.
+                let is_part = |it: &&Link| {
+                    let child = &self[it.child];
+                    let is_loose =
+                        it.is_embedded && child.name().is_some() || clearing.contains(&it.kind(&self.interval));
+                    child.fate <= Fate::Hidden
+                        && (child.bookkeeping.is_none() || self.is_lost_history(it.child, id))
+                        && (it.is_required || !is_loose && !ancestors.contains(&it.child))
+                };
+                pending.extend(self.children(id).filter(is_part).map(|it| (it.child, Some(id))));
+                above.extend(self.parents(id).map(|it| ((it.parent, it.kind(&self.interval)), it)));
+            }
+            above.retain(|(id, _), _| with_dependants && !found.contains_key(id) && !ancestors.contains(id));
+            pending.extend(
+                above.values().filter(|it| self.is_dependant(it, &found)).map(|it| (it.parent, Some(it.child))),
+            );
+        }
+        let deleted: Vec<ChangeId> = found.keys().copied().collect();
+        for id in &deleted {
+            self.add_edits(*id, &mut found);
+        }
+        for id in self.ancestors(&named, &|it| with_references && it.basis == Basis::Inferred && !it.is_embedded) {
+            found.entry(id).or_insert_with(|| Consequence { cause: named.first().copied(), ..Consequence::default() });
+        }
+        for (id, consequence) in found.iter_mut().filter(|(id, _)| self[**id].fate <= Fate::Hidden) {
+            let needs = self.parents(*id).filter(|it| self[it.parent].fate == Fate::Removed && !it.is_embedded);
+            let is_unchecked = |it: &&Link| it.is_required || it.basis == Basis::Inferred || !with_references;
+            consequence.needs.extend(needs.filter(is_unchecked).map(|it| it.parent));
+            consequence.fields.clone_from(&self[*id].fields);
+        }
+        found
+    }
+
+    /// The deleted records that some records refer to, directly or not.
+    fn ancestors(&self, records: &[ChangeId], is_followed: &dyn Fn(&Link) -> bool) -> BTreeSet<ChangeId> {
+        let (mut found, mut pending) = (BTreeSet::new(), records.to_vec());
+        while let Some(id) = pending.pop() {
+            let links = self.parents(id).filter(|it| self[it.parent].fate <= Fate::Hidden && is_followed(it));
+            pending.extend(links.map(|it| it.parent).filter(|it| found.insert(*it)));
+        }
+        found
+    }
+
+    /// Whether a link's parent was deleted because it lost its child.
+    fn is_dependant(&self, link: &Link, found: &BTreeMap<ChangeId, Consequence>) -> bool {
+        let (child, parent) = (&self[link.child], &self[link.parent]);
+        let alike = self.children(link.parent).filter(|it| it.kind(&self.interval) == link.kind(&self.interval));
+        let (own, others): (Vec<&Link>, Vec<&Link>) = alike.partition(|it| found.contains_key(&it.child));
+        let has_other_cause = |it: &&Link| {
+            self.parents(it.child).any(|other| other.parent != link.parent && self[other.parent].fate == Fate::Removed)
+        };
+        parent.fate == Fate::Removed
+            && parent.bookkeeping.is_none()
+            && (parent.name().is_none()
+                || self.essential.contains(&(child.class.name().to_owned(), link.columns.clone())))
+            && own.len() * 2 >= others.len()
+            && !others.iter().any(has_other_cause)
+    }
+
+    /// Adds the surviving records that lost their reference to a deleted one, or whose state followed its deletion.
+    fn add_edits(&self, deleted: ChangeId, found: &mut BTreeMap<ChangeId, Consequence>) {
+        let is_edited = |id: ChangeId| self[id].fate == Fate::Edited && self[id].bookkeeping.is_none();
+        let is_removed = |id: &ChangeId| self[*id].fate == Fate::Removed;
+        let children = self.children(deleted).map(|it| (it.child, it.fields(&self.interval), it.is_embedded));
+        let parents = self.parents(deleted).map(|it| (it.parent, Vec::new(), false));
+        for (id, mut fields, is_embedded) in children.chain(parents).filter(|it| is_edited(it.0)) {
+            let change = &self[id];
+            let is_emptied =
+                |it: &String| matches!(change.values(it).each_ref().map(Option::as_deref), [_, None | Some("0")]);
+            // Somebody may have moved the record to another parent before the deletion.
+            if !is_embedded && !fields.iter().all(is_emptied) || fields.is_empty() && found.contains_key(&id) {
+                continue;
+            }
+            let mut needs = Vec::new();
+            if fields.is_empty() {
+                if self
+                    .children(id)
+                    .any(|it| self[it.child].fate == Fate::Added && self[it.child].bookkeeping.is_none())
+                {
+                    continue;
+                }
+                fields.extend(change.fields.iter().filter(|it| !change.is_prose(it) || is_emptied(it)).cloned());
+                needs.extend(self.children(id).map(|it| it.child).filter(is_removed));
+            }
+            let own = fields.clone();
+            fields.extend(change.fields.iter().filter(|it| !change.is_prose(it) && is_emptied(it)).cloned());
+            for link in self.parents(id).filter(|it| is_removed(&it.parent)) {
+                let held = link.fields(&self.interval);
+                if held.iter().any(|it| own.contains(it)) {
+                    needs.push(link.parent);
+                } else {
+                    fields.retain(|it| !held.contains(it));
+                }
+            }
+            let known = found.entry(id).or_default();
+            known.cause = Some(deleted);
+            known.fields.extend(fields);
+            known.needs.extend(needs);
+        }
+    }
+}
