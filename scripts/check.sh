@@ -27,7 +27,7 @@
 #   fips         a backup and a restore with a program that has the FIPS module
 #   airflow      the Airflow provider and its example DAG
 #   pipelines    the example pipelines for Jenkins and GitHub Actions
-#   applications objects deleted through a running NetBox, CKAN and Hive Metastore come back whole
+#   applications deletions and accidents in a running NetBox, Nautobot, Zabbix, CKAN, Marquez and Hive Metastore are repaired
 #   fuzz         coverage-guided fuzzing of every decoder
 #
 # Nothing in the source tree is written; `just fix` does that. A prerequisite whose installation fails makes the run
@@ -364,12 +364,13 @@ part_pipelines() {
 
 part_applications() {
     build_tests
-    local name
-    for name in $APPLICATIONS; do
-        if is_missing "tools for deploy/applications" || is_missing "requirements-$name.txt" || is_missing "$name-demo"; then
-            echo "tests on the application $name: a prerequisite is missing" >>"$STRONGROOM_NOT_RUN_FILE"
+    local suite name
+    for suite in $PYTHON_APPLICATIONS netbox_unprofiled zabbix marquez; do
+        name=${suite%_unprofiled}
+        if is_missing "tools for deploy/applications" || is_missing "$CACHE/$name" || is_missing "$name-demo"; then
+            echo "tests on the application $suite: a prerequisite is missing" >>"$STRONGROOM_NOT_RUN_FILE"
         else
-            STRONGROOM_PROGRAMS=${CARGO_TARGET_DIR:-target}/debug check "restores into $name" deploy/applications/test.sh "$name"
+            STRONGROOM_PROGRAMS=${CARGO_TARGET_DIR:-target}/debug check "restores into $suite" deploy/applications/test.sh "$suite"
         fi
     done
 }

@@ -25,7 +25,9 @@ readonly NEWER_OPENSEARCH_VERSION=3.5.0
 readonly KUBERNETES_TOOLS=(kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 bubblewrap=0.11.1)
 readonly PIPELINE_TOOLS=(actionlint=1.7.12 groovy=4.0.22 openjdk=21 jq)
 readonly APPLICATION_TOOLS=(python=3.12 redis-server openjdk=17)
-readonly APPLICATIONS="netbox ckan hive"
+readonly PYTHON_APPLICATIONS="netbox ckan hive nautobot"
+# From Maven Central.
+readonly MARQUEZ_VERSION=0.50.0
 
 # Files, because the installation runs in a background process.
 readonly MISSING_LIST=$scratch/missing
@@ -143,7 +145,7 @@ require_test_tools() {
         require_npm_packages required "$CACHE/browser" "$BROWSER_PACKAGES"
     fi
     if is_chosen gate || is_chosen slow; then
-        require_simplesamlphp
+        require_unpacked_package SimpleSAMLphp simplesamlphp "$CACHE/simplesamlphp"
         require_python_packages optional "$CACHE/vendor-clients" crates/testkit/standins/requirements.txt
     fi
     local part
@@ -170,14 +172,18 @@ require_for_part() {
     [[ ! -f deploy/$1/requirements.txt ]] || require_python_packages optional "$CACHE/$1" "deploy/$1/requirements.txt"
 }
 
-# Each application has its own virtual environment. NetBox needs a newer Python than Debian 12 has.
+# Each Python application has its own virtual environment. NetBox needs a newer Python than Debian 12 has.
 require_applications() {
     local name tools=$CACHE/applications-tools
     require_conda_packages "the tools for deploy/applications" "$tools" "${APPLICATION_TOOLS[@]}"
     [[ -x $tools/bin/python3 ]] || return 0
-    for name in $APPLICATIONS; do
+    for name in $PYTHON_APPLICATIONS; do
         PATH=$tools/bin:$PATH require_python_packages optional "$CACHE/$name" "deploy/applications/requirements-$name.txt" --no-deps
     done
+    require_unpacked_package "Zabbix's frontend" zabbix-frontend-php "$CACHE/zabbix"
+    local artifact=io.github.marquezproject:marquez-api:$MARQUEZ_VERSION
+    [[ -f $CACHE/marquez/marquez-api-$MARQUEZ_VERSION.jar ]] || provide optional Marquez mvn \
+        "copy the jar of $artifact from Maven Central to $CACHE/marquez" install_jar "$artifact" "$CACHE/marquez"
 }
 
 # Takes the versions of OpenSearch and of Java.
@@ -225,6 +231,9 @@ require_system_packages() {
     if is_chosen applications; then
         python3 -c 'import ctypes; ctypes.CDLL("libmagic.so.1")' 2>/dev/null || missing+=(libmagic1)
         [[ -f /usr/share/java/postgresql.jar ]] || missing+=(libpostgresql-jdbc-java)
+        { php --ri dom && php --ri mbstring && php --ri bcmath && php --ri pgsql; } >/dev/null 2>&1 ||
+            missing+=(php-cli php-xml php-mbstring php-bcmath php-pgsql)
+        has mvn || missing+=(maven)
     fi
     if is_chosen samba; then
         [[ -x /usr/sbin/samba && -d /usr/share/samba/setup ]] ||
@@ -358,14 +367,20 @@ install_sql_scripts() (
     unpack_packages "$scratch/$1" "$1" && mkdir -p "$CACHE/$1" && cd "$scratch/$1/usr/share/$1" && cp "${@:2}" "$CACHE/$1"
 )
 
-# Installing the package would add a web server.
-require_simplesamlphp() {
-    [[ -d $CACHE/simplesamlphp ]] || provide optional SimpleSAMLphp archive:simplesamlphp \
-        "extract Debian 12's package simplesamlphp: dpkg-deb --extract simplesamlphp_*.deb $CACHE/simplesamlphp" install_simplesamlphp
+# require_unpacked_package NAME PACKAGE DIRECTORY
+# Installing a web application's package would add a web server.
+require_unpacked_package() {
+    [[ -d $3 ]] || provide optional "$1" "archive:$2" \
+        "extract Debian 12's package $2: dpkg-deb --extract $2_*.deb $3" install_unpacked_package "$2" "$3"
 }
 
-install_simplesamlphp() {
-    local target=$CACHE/simplesamlphp
-    rm -rf "$target.new"
-    unpack_packages "$scratch/simplesamlphp" simplesamlphp && mkdir -p "$target.new" && mv "$scratch/simplesamlphp/usr" "$target.new" && mv "$target.new" "$target"
+install_unpacked_package() {
+    rm -rf "$2.new"
+    unpack_packages "$scratch/$1" "$1" && mkdir -p "$2.new" && mv "$scratch/$1/usr" "$2.new" && mv "$2.new" "$2"
+}
+
+# install_jar ARTIFACT DIRECTORY
+install_jar() {
+    rm -rf "$2" "$2.new"
+    (cd "$scratch" && mvn --batch-mode --quiet dependency:copy "-Dartifact=$1" "-DoutputDirectory=$2.new") && mv "$2.new" "$2"
 }

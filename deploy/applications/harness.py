@@ -15,8 +15,9 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from datetime import UTC, datetime
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
@@ -51,6 +52,16 @@ def free_port() -> int:
 def is_listening(port: int) -> bool:
     with socket.socket() as client:
         return client.connect_ex(("127.0.0.1", port)) == 0
+
+
+def request_json(port: int, method: str, path: str, body: object = None) -> Any:
+    """Calls an API on loopback, and returns the decoded answer. An HTTP error raises an AssertionError."""
+    with closing(HTTPConnection("127.0.0.1", port, timeout=START_TIMEOUT_SECONDS)) as client:
+        client.request(method, path, None if body is None else json.dumps(body), {"Content-Type": "application/json"})
+        response = client.getresponse()
+        answer = response.read().decode()
+    assert response.status < 300, f"{method} {path}: HTTP {response.status}: {answer[:500]}"
+    return json.loads(answer or "null")
 
 
 def start_server(stack: ExitStack, command: Sequence[str | Path], is_ready: Callable[[], bool], **options: Any) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 from browser import Console, Webhook, start_three_sites
 from harness import Postgres, Redis, Room, Tables, run, temporary_directory
-from netbox_tests.application import NetBox, api_path, create_api_user, deletable_kinds, model
+from netbox_tests.application import NetBox, api_path, create_api_user, deletable_kinds, model, search_text
 from netbox_tests.comparison import table_differences, view_differences, without_empty_strings
 from netbox_tests.deletion import Deletion
 from netbox_tests.hooked_room import HOOK, SOURCE, HookedRoom, rebuild
@@ -19,9 +19,6 @@ from netbox_tests.sample import Sample, write_image
 LOGINS = ("postgres", OWNER)
 # Kinds that no snapshot of the database can bring back whole, and the text by which Strongroom says so.
 INCOMPLETE = {"extras.imageattachment": "MEDIA_ROOT", "extras.notification": "was excluded from the snapshot"}
-# What a user would search for, best first.
-NAME_FIELDS = ("name", "model", "cid", "ssid", "username", "address", "prefix", "start_address", "mac_address", "asn")
-OTHER_NAMES = {"dcim.cable": "label", "dcim.rackreservation": "description", "users.token": "description"}
 
 stack = ExitStack()
 postgres: Postgres
@@ -39,13 +36,10 @@ def setUpModule() -> None:
     load_migrated_corpus(postgres)
     netbox = NetBox(stack, postgres)
     netbox.save_as("corpus")
-    names = set(netbox.connection.introspection.table_names())
-    emptied = names - {"core_objecttype", "django_content_type", "django_migrations"}
-    postgres.sql(DATABASE, f"TRUNCATE {', '.join(emptied)} RESTART IDENTITY")
-    create_api_user()
+    netbox.empty()
     netbox.save_as("empty")
     sample = Sample(deletable_kinds()).first
-    rebuild_tables(*names)
+    rebuild_tables(*netbox.connection.introspection.table_names())
     postgres.sql(DATABASE, "ANALYZE")
     netbox.save_as("sample")
     rooms = {login: HookedRoom(stack, postgres.url(DATABASE, login)) for login in LOGINS}
@@ -61,10 +55,8 @@ def fresh_room(login: str = OWNER) -> HookedRoom:
 
 def printed_restore(room: HookedRoom, instance: Any) -> list[str]:
     """Takes a snapshot, and searches for a deleted object by its name, or else its id."""
-    fields = {field.name for field in instance._meta.fields}
-    name = next(it for it in (OTHER_NAMES.get(instance._meta.label_lower), *NAME_FIELDS, "id") if it in fields)
     room.backup(SOURCE)
-    return room.printed_restore(SOURCE, str(getattr(instance, name)), "--class", instance._meta.db_table)
+    return room.printed_restore(SOURCE, search_text(instance), "--class", instance._meta.db_table)
 
 
 def restore_by_key(room: HookedRoom, instance: Any, target: str = SOURCE) -> list[str]:

@@ -14,6 +14,9 @@ from harness import Postgres, Tables
 from netbox_tests.installation import DATABASE, OWNER
 
 TOKEN = "0" * 40
+# What a user would search for, best first.
+NAME_FIELDS = ("name", "model", "cid", "ssid", "username", "address", "prefix", "start_address", "mac_address", "asn")
+OTHER_NAMES = {"dcim.cable": "label", "dcim.rackreservation": "description", "users.token": "description"}
 
 
 def model(label: str) -> Any:
@@ -23,6 +26,13 @@ def model(label: str) -> Any:
 def api_path(kind: Any, key: int) -> str:
     view = import_module("utilities.views").get_viewname(kind, "detail", rest_api=True)
     return str(import_module("django.urls").reverse(view, args=[key]))
+
+
+def search_text(instance: Any) -> str:
+    """An object's name, or else its id."""
+    fields = {field.name for field in instance._meta.fields}
+    name = next(it for it in (OTHER_NAMES.get(instance._meta.label_lower, ""), *NAME_FIELDS, "id") if it in fields)
+    return str(getattr(instance, name))
 
 
 def deletable_kinds() -> list[Any]:
@@ -82,6 +92,13 @@ class NetBox:
         """Like `Postgres.tables`, but faster, because this connection has the catalog cached."""
         select = "SELECT '{0}', coalesce(json_agg(t.*), '[]') FROM {0} t"
         return dict(self.query(" UNION ALL ".join(map(select.format, self.connection.introspection.table_names()))))
+
+    def empty(self) -> None:
+        """Removes all objects, and creates the user of the API."""
+        names = set(self.connection.introspection.table_names())
+        emptied = names - {"core_objecttype", "django_content_type", "django_migrations"}
+        self.postgres.sql(DATABASE, f"TRUNCATE {', '.join(emptied)} RESTART IDENTITY")
+        create_api_user()
 
     def save_as(self, database: str) -> None:
         self.connection.close()
