@@ -1,8 +1,10 @@
 """Repairs deletions and accidents that were made through the REST API of Nautobot, which runs in this process."""
 
 import gc
+import io
 import os
 import unittest
+import warnings
 from contextlib import ExitStack
 from functools import partial
 from importlib import import_module
@@ -12,6 +14,7 @@ from harness import CACHE, Postgres, Redis, Row, run, temporary_directory
 from trials import ACCIDENTS_MIN, Application, Driver, Trial
 
 FLEET = range(20)
+TRACE_PATHS = "trace_paths --force --no-input"
 ACTIVE = {"status": "Active"}
 NAME_FIELDS = ("name", "model", "cid", "label", "username", "dns_name", "description")
 # The name of the object to delete, by its model.
@@ -66,6 +69,7 @@ def configure(stack: ExitStack, postgres: Postgres) -> None:
     lines = ["from nautobot.core.settings import *", *(f"{name} = {value!r}" for name, value in settings.items())]
     (root / "nautobot_config.py").write_text("\n".join(lines))
     os.environ["NAUTOBOT_ROOT"] = str(root)
+    warnings.simplefilter("ignore", DeprecationWarning)
     import_module("nautobot").setup(str(root / "nautobot_config.py"))
     stack.callback(import_module("django.db").connections.close_all)
 
@@ -296,6 +300,7 @@ class Nautobot:
             "retired device": lambda: self.delete("dcim.device", "old-fax"),
             "removed user": lambda: self.delete("users.user", "leaver"),
         }
+        manage = import_module("django.core.management").call_command
         cache = import_module("django.core.cache").cache
         return Application(
             "nautobot",
@@ -303,7 +308,9 @@ class Nautobot:
             good_work,
             self.check,
             logs=["extras_objectchange"],
-            ignored=["*.last_updated"],
+            # Tracing gives the paths new ids.
+            ignored=["*.last_updated", "dcim_cablepath.id"],
+            next_steps={f"nautobot-server {TRACE_PATHS}": partial(manage, *TRACE_PATHS.split(), stdout=io.StringIO())},
             clear_cache=cache.clear,
         )
 

@@ -90,6 +90,10 @@ class Inventory:
             "*._config_context_generation",
             "users_token.last_used",
             "extras_cachedvalue.timestamp",
+            # NetBox gives an object's search entries new ids whenever it saves the object.
+            "extras_cachedvalue.id",
+            # It also replaces a subscriber's notification with one about the latest change.
+            *(f"extras_notification.{it}" for it in ("id", "created", "event_type")),
         ]
         return Application(DATABASE, "none", good_work, self.check, logs=logs, ignored=stamps)
 

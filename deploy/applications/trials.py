@@ -11,7 +11,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from fnmatch import fnmatchcase
 from functools import partial
@@ -63,6 +63,8 @@ class Application:
     ignored: Sequence[str]
     # Tables that may have additional rows if Strongroom warns of them.
     queues: Sequence[str] = ()
+    # Commands of the application, each of which runs only if Strongroom prints it as a next step.
+    next_steps: Mapping[str, Action] = field(default_factory=dict)
     clear_cache: Action = lambda: None
 
 
@@ -198,7 +200,13 @@ class Driver:
         else:
             advice = self._run("status")
         command = re.search(rf"strongroom ((?:restore|revert) .*--to {self._source})", advice)
-        return self._run(*shlex.split(command[1]), "--yes") if command else None
+        if not command:
+            return None
+        output = self._run(*shlex.split(command[1]), "--yes")
+        for text, step in self._application.next_steps.items():
+            if text in output:
+                step()
+        return output
 
     def _try(self, trial: Trial) -> tuple[Outcome, list[str]]:
         application, only_in = self._application, self._database.only_in
