@@ -79,10 +79,10 @@ class Strongroom:
         _require(summary["root_equal"] and summary["records_written"] == 1, "the item did not come back", summary)
         return planned.wall_seconds + restored.wall_seconds
 
-    def restore_with_relations(self, record: str, expected: int) -> Cost:
-        """Restores a deleted item of the newest snapshot with all that it owns; returns the cost of the command."""
+    def restore_with_relations(self, record: str, expected: int, snapshot: str = "latest") -> Cost:
+        """Restores a deleted item with all that it owns; returns the cost of the command."""
         target = ("--to", self._cluster.url(LIVE), "--with-owned", "--with-references")
-        cost, summary = self._ask("restore", f"{SOURCE}@latest", "--record", record, *target)
+        cost, summary = self._ask("restore", f"{SOURCE}@{snapshot}", "--record", record, *target)
         _require(summary["root_equal"] and summary["records_written"] == expected, "the item is not whole", summary)
         return cost
 

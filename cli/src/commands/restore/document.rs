@@ -260,7 +260,6 @@ pub(super) fn show_totals(output: &Output, plan: &Plan) {
     }
     let others: Vec<Finding> = plan.findings.iter().filter(|it| left_alone(it).is_none()).cloned().collect();
     values::show_findings(output, &others, true);
-    show_left_alone(output, plan);
 }
 
 /// The text of a finding about changes that a plan does not take back.
@@ -268,7 +267,8 @@ fn left_alone(finding: &Finding) -> Option<&str> {
     finding.message.strip_prefix(Caveat::LeftAlone.label())?.strip_prefix(": ")
 }
 
-fn show_left_alone(output: &Output, plan: &Plan) {
+/// A result ends with this. So a plan needs it only if it is the last output, or if the user is asked.
+pub(super) fn show_left_alone(output: &Output, plan: &Plan) {
     for (at, (finding, message)) in plan.findings.iter().filter_map(|it| Some((it, left_alone(it)?))).enumerate() {
         if at == 0 {
             output.say("Left alone:");

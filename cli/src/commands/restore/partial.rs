@@ -112,6 +112,9 @@ pub(super) fn approve(options: &Restore, app: &App, subject: &Subject, plan: &Pl
         output.warn(super::INCOMPLETE);
     }
     document::show_plan(output, subject, plan, to);
+    if options.plan || plan.is_destructive() && !options.yes {
+        document::show_left_alone(output, plan);
+    }
     if options.plan {
         document::plan_document(output, subject, plan, to, None);
         return Ok(false);

@@ -98,6 +98,9 @@ fn approve(
     }
     if !output.is_quiet() {
         show_plan(output, range, subject, plan, to);
+        if options.plan || !options.yes {
+            document::show_left_alone(output, plan);
+        }
     }
     if options.plan {
         document::plan_document(output, subject, plan, to, Some(range));

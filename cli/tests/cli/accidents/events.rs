@@ -106,6 +106,15 @@ fn a_soft_deleted_parent_and_added_copies_belong_to_the_event() {
 }
 
 #[test]
+fn a_lone_edit_like_those_of_one_large_deletion_is_left_alone() {
+    let deletion = "DELETE FROM subnets WHERE id = 11; UPDATE addresses SET subnetId = NULL WHERE subnetId = 11";
+    let work = "UPDATE addresses SET subnetId = NULL WHERE id = 1";
+    let place = after(&[deletion, work]);
+    assert!(revert(&place, &["--suspect"]).done().out.contains("warning: similar changes: addresses host-1 changed"));
+    assert_has_only(&place, &[work]);
+}
+
+#[test]
 fn a_filtered_revert_names_the_rest_and_the_finding_stays_open() {
     let place = after(&[DELETE_OFFICE]);
     let said = revert(&place, &["--class", "addresses"]).done().out;
@@ -148,6 +157,26 @@ fn with_owned_restores_what_the_deletion_took_and_cleared() {
     assert!(part["findings"].to_string().contains("left alone: 59 deleted"), "{part}");
     place.run(&restore("subnets:11")).done();
     assert_has_only(&place, &[GOOD_WORK]);
+}
+
+#[test]
+fn rows_that_the_application_computed_again_or_handed_on_are_put_back() {
+    let place = after(&[r#"CREATE TABLE zone (id INTEGER PRIMARY KEY, name TEXT, parent_id INT, route_id INT);
+        CREATE TABLE route (id INTEGER PRIMARY KEY, hops TEXT);
+        CREATE TABLE pin (zone_id INT, note TEXT);
+        INSERT INTO zone VALUES (1, 'all', NULL, 5), (2, 'north', 1, NULL), (3, 'hall', 2, NULL);
+        INSERT INTO route VALUES (5, '["zone:2","zone:3"]'); INSERT INTO pin VALUES (2, 'door')"#]);
+    place.change(
+        "app.db",
+        r#"DELETE FROM zone WHERE id = 2; UPDATE zone SET parent_id = 1 WHERE id = 3; UPDATE pin SET zone_id = NULL;
+        UPDATE route SET id = 6, hops = '["zone:3"]'; UPDATE zone SET route_id = 6 WHERE id = 1"#,
+    );
+    place.run(&["backup", "app"]).done();
+    let said = place.run(&["restore", "app@latest~1", "--record", "zone:2", "--with-owned", "--to", "app"]).done().out;
+    let query = "SELECT (SELECT group_concat(coalesce(parent_id, route_id)) FROM zone) || ' ' ||
+        (SELECT group_concat(id) FROM route) || ' ' || (SELECT group_concat(quote(zone_id)) FROM pin)";
+    let database = rusqlite::Connection::open(place.path("app.db")).unwrap();
+    assert_eq!(database.query_row(query, [], |row| row.get::<_, String>(0)).unwrap(), "5,1,2 5 2", "{said}");
 }
 
 #[test]

@@ -48,9 +48,7 @@ fn log_kind(interval: &Interval, class: &Class, ids: &[ChangeId], links: &[&Link
     // Nothing but a record of the past, or an order to clean up, is created for a deleted record or an old value.
     let looks_back = |it: &&&Link| {
         let (child, parent) = (&interval[it.child], &interval[it.parent]);
-        child.fate == Fate::Added
-            && it.basis != Basis::Peer
-            && (parent.fate == Fate::Removed || has_time && quotes(child, parent))
+        it.is_mention(interval) && (parent.fate == Fate::Removed || has_time && quotes(child, parent))
     };
     let witnesses: HashSet<ChangeId> = links.iter().filter(looks_back).map(|it| it.child).collect();
     let is_named = is_log_name(class.name()) && class.label.is_none();

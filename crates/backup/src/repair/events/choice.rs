@@ -10,6 +10,9 @@ use crate::repair::changeset::{ChangeFilter, ChangeSet, ClassFilter, overlaps};
 use crate::snapshot::row_merge::changed_fields;
 use crate::snapshot::view::RecordChange;
 
+/// At most this share of the counted changes is taken for ordinary work.
+const OUTLIER_PERCENT_MAX: usize = 15;
+
 /// What was unusual about a class.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Symptom {
@@ -163,9 +166,14 @@ impl Events {
     /// The few counted changes that differ from nearly all others in their author, their root or their new value.
     fn outliers(&self, suspicion: &Suspicion, ids: &[ChangeId]) -> HashSet<ChangeId> {
         let root = |id: ChangeId| self.event_of(id).map_or(id, |it| it.root);
-        let cause = |id: ChangeId| match suspicion.field() {
-            Some(field) => self[id].values(field).into_iter().next_back().map(Option::unwrap_or_default),
-            None => Some(format!("{} {}", self[root(id)].class.name(), self.verb(root(id)))),
+        let value = |id: ChangeId| Some(written_text(&self[id], suspicion.field()?));
+        let cause = |id: ChangeId| {
+            let is_plain_edit = suspicion.field().is_some() && self[root(id)].fate > Fate::Hidden;
+            Some(if is_plain_edit {
+                String::new()
+            } else {
+                format!("{} {}", self[root(id)].class.name(), self.verb(root(id)))
+            })
         };
         let author = |id: ChangeId| {
             let mut users = self[id].authors.iter().map(|it| it.user.as_ref());
@@ -173,17 +181,20 @@ impl Events {
         };
         let few = (ids.len() / 50).max(2);
         let mut outliers = HashSet::new();
-        for (describe, events_max) in [(&cause as &dyn Fn(ChangeId) -> Option<String>, few), (&author, usize::MAX)] {
+        for (describe, events_max) in
+            [(&cause as &dyn Fn(ChangeId) -> Option<String>, few), (&value, few), (&author, usize::MAX)]
+        {
             let mut groups: HashMap<String, Vec<ChangeId>> = HashMap::new();
             for (description, id) in ids.iter().filter_map(|id| Some((describe(*id)?, *id))) {
                 groups.entry(description).or_default().push(id);
             }
-            let is_main = |group: &Vec<ChangeId>| group.len() * 100 >= ids.len() * 85;
-            if groups.values().any(is_main) {
-                let is_rare = |group: &&Vec<ChangeId>| {
-                    !is_main(group) && group.iter().map(|id| root(*id)).collect::<HashSet<_>>().len() <= events_max
-                };
-                outliers.extend(groups.values().filter(is_rare).flatten());
+            let is_small = |count: usize| count * 100 <= ids.len() * OUTLIER_PERCENT_MAX;
+            let is_rare = |group: &Vec<ChangeId>| {
+                is_small(group.len()) && group.iter().map(|id| root(*id)).collect::<HashSet<_>>().len() <= events_max
+            };
+            let (rare, usual): (Vec<_>, Vec<_>) = groups.into_values().partition(is_rare);
+            if is_small(ids.len() - usual.concat().len()) {
+                outliers.extend(rare.concat());
             }
         }
         outliers
@@ -308,4 +319,15 @@ fn by_same_user(change: &Change, fields: &[String], field: &str) -> Option<bool>
     }
     let is_other = own.iter().all(|own| known.iter().all(|it| it.user != own.user));
     (is_other && !own.is_empty() && !known.is_empty()).then_some(false)
+}
+
+/// The new value of a field or, in a document, the part of it that differs.
+fn written_text(change: &Change, field: &str) -> String {
+    let [old, new] = change.values(field).map(Option::unwrap_or_default);
+    if !new.starts_with(['{', '[']) {
+        return new;
+    }
+    let start = old.bytes().zip(new.bytes()).take_while(|(a, b)| a == b).count();
+    let shared = old.bytes().skip(start).rev().zip(new.bytes().skip(start).rev()).take_while(|(a, b)| a == b).count();
+    String::from_utf8_lossy(new.as_bytes().get(start..new.len() - shared).unwrap_or_default()).into_owned()
 }

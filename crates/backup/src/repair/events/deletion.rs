@@ -16,6 +16,8 @@ pub(crate) struct Consequence {
     pub fields: Vec<String>,
     /// The deleted records that must exist again before it is taken back.
     pub needs: Vec<ChangeId>,
+    /// The added rows that go once it is taken back.
+    pub replacements: Vec<ChangeId>,
 }
 
 impl Events {
@@ -47,10 +49,12 @@ impl Events {
                         it.is_embedded && child.name().is_some() || clearing.contains(&it.kind(&self.interval));
                     child.fate <= Fate::Hidden
                         && (child.bookkeeping.is_none() || self.is_lost_history(it.child, id))
-                        && (it.is_required || !is_loose && !ancestors.contains(&it.child))
+                        && (it.is_required || !is_loose && (it.is_embedded || !ancestors.contains(&it.child)))
                 };
                 pending.extend(self.children(id).filter(is_part).map(|it| (it.child, Some(id))));
-                above.extend(self.parents(id).map(|it| ((it.parent, it.kind(&self.interval)), it)));
+                above.extend(
+                    self.parents(id).filter(|it| !it.is_embedded).map(|it| ((it.parent, it.kind(&self.interval)), it)),
+                );
             }
             above.retain(|(id, _), _| with_dependants && !found.contains_key(id) && !ancestors.contains(id));
             pending.extend(
@@ -69,6 +73,7 @@ impl Events {
             let is_unchecked = |it: &&Link| it.is_required || it.basis == Basis::Inferred || !with_references;
             consequence.needs.extend(needs.filter(is_unchecked).map(|it| it.parent));
             consequence.fields.clone_from(&self[*id].fields);
+            consequence.replacements.extend(self.replacements.get(id).filter(|_| self[*id].schema().is_keyless()));
         }
         found
     }
@@ -99,33 +104,51 @@ impl Events {
             && !others.iter().any(has_other_cause)
     }
 
+    /// The nameless row that the application computed for one record, in place of a part that the deletion took.
+    fn successor(&self, holder: ChangeId, deleted: ChangeId, fields: &[String]) -> Option<ChangeId> {
+        let is_part = self.parents(deleted).any(|it| self[it.parent].fate == Fate::Removed);
+        let links = self.parents(holder).filter(|it| is_part && !it.is_embedded && it.fields(&self.interval) == fields);
+        links
+            .map(|it| it.parent)
+            .find(|id| self[*id].fate == Fate::Added && self[*id].name().is_none() && self.children(*id).count() == 1)
+    }
+
     /// Adds the surviving records that lost their reference to a deleted one, or whose state followed its deletion.
     fn add_edits(&self, deleted: ChangeId, found: &mut BTreeMap<ChangeId, Consequence>) {
         let is_edited = |id: ChangeId| self[id].fate == Fate::Edited && self[id].bookkeeping.is_none();
         let is_removed = |id: &ChangeId| self[*id].fate == Fate::Removed;
         let children = self.children(deleted).map(|it| (it.child, it.fields(&self.interval), it.is_embedded));
-        let parents = self.parents(deleted).map(|it| (it.parent, Vec::new(), false));
+        let parents = self.parents(deleted).filter(|it| !it.is_embedded).map(|it| (it.parent, Vec::new(), false));
         for (id, mut fields, is_embedded) in children.chain(parents).filter(|it| is_edited(it.0)) {
             let change = &self[id];
             let is_emptied =
-                |it: &String| matches!(change.values(it).each_ref().map(Option::as_deref), [_, None | Some("0")]);
-            // Somebody may have moved the record to another parent before the deletion.
-            if !is_embedded && !fields.iter().all(is_emptied) || fields.is_empty() && found.contains_key(&id) {
+                |it: &String| matches!(change.values(it).each_ref().map(Option::as_deref), [_, None | Some("0" | "f")]);
+            // An application hands children on to their grandparent. Any other move may be somebody's work.
+            let is_handed_on = |it: &String| matches!((change.values(it), self[deleted].values(it)), ([_, new], [old, _]) if new == old);
+            let successor = self.successor(id, deleted, &fields);
+            let is_caused =
+                is_embedded || successor.is_some() || fields.iter().all(|it| is_emptied(it) || is_handed_on(it));
+            if !is_caused || fields.is_empty() && found.contains_key(&id) {
                 continue;
             }
             let mut needs = Vec::new();
             if fields.is_empty() {
-                if self
-                    .children(id)
-                    .any(|it| self[it.child].fate == Fate::Added && self[it.child].bookkeeping.is_none())
-                {
+                if self.children(id).any(|it| {
+                    !it.is_embedded && self[it.child].fate == Fate::Added && self[it.child].bookkeeping.is_none()
+                }) {
                     continue;
                 }
                 fields.extend(change.fields.iter().filter(|it| !change.is_prose(it) || is_emptied(it)).cloned());
-                needs.extend(self.children(id).map(|it| it.child).filter(is_removed));
+                needs.extend(self.children(id).filter(|it| !it.is_embedded).map(|it| it.child).filter(is_removed));
             }
             let own = fields.clone();
-            fields.extend(change.fields.iter().filter(|it| !change.is_prose(it) && is_emptied(it)).cloned());
+            fields.extend(
+                change
+                    .fields
+                    .iter()
+                    .filter(|it| !change.is_prose(it) && (is_emptied(it) || is_embedded && change.name().is_none()))
+                    .cloned(),
+            );
             for link in self.parents(id).filter(|it| is_removed(&it.parent)) {
                 let held = link.fields(&self.interval);
                 if held.iter().any(|it| own.contains(it)) {
@@ -138,6 +161,7 @@ impl Events {
             known.cause = Some(deleted);
             known.fields.extend(fields);
             known.needs.extend(needs);
+            known.replacements.extend(successor);
         }
     }
 }

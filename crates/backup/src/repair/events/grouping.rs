@@ -36,8 +36,8 @@ pub struct Events {
     pub(super) links: Vec<Link>,
     by_parent: HashMap<ChangeId, Vec<usize>>,
     /// For a row that was replaced or that replaces, the other one.
-    pub(crate) replacements: HashMap<ChangeId, ChangeId>,
-    /// The references, by class and columns, without which hardly any of their parents exists.
+    pub(super) replacements: HashMap<ChangeId, ChangeId>,
+    /// The references, by class and columns, that are one to one, or without which hardly any of their parents exists.
     pub(super) essential: HashSet<(String, Vec<ColumnId>)>,
     list: Vec<Event>,
     positions: HashMap<ChangeId, usize>,
@@ -219,7 +219,7 @@ fn essential_references(
         if [child.fate, parent.fate] == [Fate::Removed; 2] && !link.is_embedded && seen.insert(link.kind(interval)) {
             let rows = child.class.sample(snapshot)?;
             let parents: HashSet<_> = rows.iter().filter_map(|row| row.values(&link.columns)).collect();
-            if child.class.estimate(parents.len()) * 10 >= parent.class.records * 9 {
+            if child.class.estimate(parents.len()) * 10 >= parent.class.records * 9 || parents.len() == rows.len() {
                 essential.insert((child.class.name().to_owned(), link.columns.clone()));
             }
         }

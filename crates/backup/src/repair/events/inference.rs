@@ -12,7 +12,7 @@ use strongroom_core::graph::{Kind, ReferenceGraph, Target};
 use strongroom_core::record::{Column, ColumnId};
 
 use super::class_names::{ClassNames, common_prefix, is_id_name, is_type_name};
-use super::interval::{ChangeId, Class, Fate, Interval, Snapshot, has_word};
+use super::interval::{ChangeId, Class, Fate, Interval, Snapshot};
 use super::tokens::{Place, is_distinctive, tokens};
 use crate::snapshot::values::text;
 use crate::snapshot::view::ViewError;
@@ -34,6 +34,8 @@ pub(super) struct Reference {
     pub when: Option<(Column, String)>,
     pub target: Rc<Class>,
     pub identifier: ColumnId,
+    /// Whether nothing but the fate of one or two values speaks for it.
+    pub is_weak: bool,
 }
 
 impl Reference {
@@ -78,6 +80,8 @@ pub(super) struct Inference<'a> {
     snapshot: &'a dyn Snapshot,
     graph: &'a ReferenceGraph,
     names: ClassNames,
+    /// The class to which most type columns have a foreign key.
+    registry: Option<&'a str>,
     /// The changed records by the values of their identifiers.
     identified: HashMap<String, Vec<(ChangeId, ColumnId)>>,
 }
@@ -94,7 +98,15 @@ impl<'a> Inference<'a> {
                 }
             }
         }
-        Self { interval, snapshot, graph, names: ClassNames::new(interval), identified }
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        for schema in interval.classes.values().map(|it| it.schema()) {
+            let is_type = |id: &ColumnId| schema.column(*id).is_some_and(|it| is_type_name(&it.name));
+            for reference in schema.references.iter().filter(|it| it.columns.iter().all(is_type)) {
+                *counts.entry(&reference.class).or_default() += 1;
+            }
+        }
+        let registry = counts.into_iter().max_by_key(|it| it.1).map(|it| it.0);
+        Self { interval, snapshot, graph, registry, names: ClassNames::new(interval), identified }
     }
 
     /// The changed record that a value of a reference leads to.
@@ -115,8 +127,15 @@ impl<'a> Inference<'a> {
             for (place, mut matches) in self.matches(column, &examined) {
                 matches.retain(|it| !self.is_described(class, column, &it.row));
                 let (holder, target) = (Rc::clone(class), Rc::clone(class));
-                let slot =
-                    Reference { holder, column: column.clone(), place, when: None, target, identifier: column.id };
+                let slot = Reference {
+                    holder,
+                    column: column.clone(),
+                    place,
+                    when: None,
+                    target,
+                    identifier: column.id,
+                    is_weak: false,
+                };
                 if matches.iter().all(|it| is_distinctive(&it.value)) {
                     found.extend(self.candidates(&slot, &matches));
                     continue;
@@ -175,6 +194,10 @@ impl<'a> Inference<'a> {
 
     /// Tries the kinds of evidence, the strongest first.
     fn explain(&self, slot: &Reference, matches: &[Match], rows: &Population) -> Result<Vec<Reference>, ViewError> {
+        if slot.place.is_prefixed {
+            let registry = self.registry.filter(|_| slot.name().parse::<u64>().is_ok());
+            return Ok(Vec::from_iter(self.by_name(slot, &self.registered_name(registry, slot.name())?, rows)?));
+        }
         let by_name = self.by_name(slot, slot.name(), rows)?;
         if slot.holder.identifiers.contains(&slot.column) {
             return Ok(Vec::from_iter(by_name.filter(|it| !Rc::ptr_eq(&it.target, &it.holder))));
@@ -206,9 +229,11 @@ impl<'a> Inference<'a> {
     fn type_name(&self, slot: &Reference) -> Result<String, ViewError> {
         let Some((column, value)) = &slot.when else { return Ok(String::new()) };
         let registry = slot.holder.schema().references.iter().find(|it| it.columns == [column.id]);
-        let Some(registry) = registry.and_then(|it| self.interval.classes.get(&it.class)) else {
-            return Ok(value.clone());
-        };
+        self.registered_name(registry.map(|it| it.class.as_str()), value)
+    }
+
+    fn registered_name(&self, registry: Option<&str>, value: &str) -> Result<String, ViewError> {
+        let Some(registry) = registry.and_then(|it| self.interval.classes.get(it)) else { return Ok(value.to_owned()) };
         let rows = self.snapshot.find(registry.name(), &[value])?;
         let columns = registry.schema().columns.iter().filter(|it| !registry.identifiers.contains(it));
         Ok(columns.filter_map(|it| text(it, rows.first()?)).collect::<Vec<_>>().join("_"))
@@ -258,12 +283,19 @@ impl<'a> Inference<'a> {
                 matches!(self.interval[it.holder].delta.after.as_ref(), Some(row) if tokens(&slot.column, row).is_empty())
             });
             let is_spread = values.len() >= 3 && holders.len() >= 3 && values.len() as u64 * 2 >= size;
-            let rank = (holders.len(), std::cmp::Reverse(size));
+            // Among classes that fit equally well, the one that many others refer to is the likeliest.
+            let declared = self.interval.classes.values().flat_map(|it| &it.schema().references);
+            let rank = (
+                holders.len(),
+                declared.filter(|it| it.class == reference.target.name()).count(),
+                std::cmp::Reverse(size),
+            );
             if (is_id || is_sparse || is_cleared || is_spread)
                 && best.as_ref().is_none_or(|(best, _)| rank > *best)
                 && self.percent_of_keys(&reference, &values)? >= 90
             {
-                best = Some((rank, reference));
+                let is_weak = holders.iter().map(|it| &it.value).collect::<BTreeSet<_>>().len() < 3;
+                best = Some((rank, Reference { is_weak, ..reference }));
             }
         }
         Ok(best.map(|(_, reference)| reference))
@@ -293,7 +325,8 @@ fn typed_slots(slot: &Reference, matches: &[Match], has_fitting_name: bool) -> V
         slot.holder.schema().columns.iter().filter(|it| it.name != *name && is_type_name(&it.name)).collect();
     let longest = types.iter().map(|it| common_prefix(&it.name, name)).max().unwrap_or_default();
     let is_paired = longest >= 4;
-    let may_be_id = is_id_name(name) || has_word(name, &["value", "target", "object", "subject"]);
+    let may_be_id =
+        is_id_name(name) || ["value", "target", "object", "subject"].iter().any(|it| name.eq_ignore_ascii_case(it));
     if !slot.place.path.is_empty() || !may_be_id || has_fitting_name && !is_paired {
         return Vec::new();
     }

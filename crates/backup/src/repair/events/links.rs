@@ -1,6 +1,6 @@
 //! Finds all pairs of changed records of which one holds the other's key.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use strongroom_connector::row::Row;
 use strongroom_core::graph::{Kind, RecordName, ReferenceGraph, Target, Tuple};
@@ -48,6 +48,15 @@ pub(super) type LinkKind<'a> = (&'a str, &'a str, &'a [ColumnId]);
 impl Link {
     pub(super) fn kind<'a>(&'a self, interval: &'a Interval) -> LinkKind<'a> {
         (interval[self.child].class.name(), interval[self.parent].class.name(), &self.columns)
+    }
+
+    /// Whether a new record of its own refers to an older one, as opposed to sharing its key.
+    pub(super) fn is_mention(&self, interval: &Interval) -> bool {
+        let child = &interval[self.child];
+        let is_moved = child.key == interval[self.parent].key
+            && child.class.identifiers.iter().any(|it| self.columns == [it.id])
+            && child.name().is_some();
+        child.fate == Fate::Added && self.basis != Basis::Peer && !is_moved
     }
 
     /// The child's edited fields that gained or lost the key.
@@ -177,6 +186,7 @@ fn add_entity_parts(interval: &Interval, rule: &entity::Link, links: &mut Vec<Li
 }
 
 fn add_inferred(interval: &Interval, inference: &Inference<'_>, links: &mut Vec<Link>) -> Result<(), ViewError> {
+    let mut weak = Vec::new();
     for (class, mut changes) in interval.by_class() {
         changes.retain(|id| {
             interval[*id].bookkeeping != Some(Bookkeeping::Profiled) || interval[*id].fate == Fate::Removed
@@ -187,7 +197,8 @@ fn add_inferred(interval: &Interval, inference: &Inference<'_>, links: &mut Vec<
             for (child, (row, held)) in changes.iter().flat_map(|id| states(&interval[*id]).map(|it| (*id, it))) {
                 for (place, value) in tokens(column, row) {
                     for reference in references.iter().filter(|it| it.place == place && it.applies_to(row)) {
-                        links.extend(inference.resolve(reference, &value).map(|parent| Link {
+                        let found = if reference.is_weak { &mut weak } else { &mut *links };
+                        found.extend(inference.resolve(reference, &value).map(|parent| Link {
                             child,
                             parent,
                             columns: reference.when.iter().map(|it| it.0.id).chain([column.id]).collect(),
@@ -201,7 +212,20 @@ fn add_inferred(interval: &Interval, inference: &Inference<'_>, links: &mut Vec<
             }
         }
     }
+    let explained = explained(interval, links);
+    links.extend(weak.into_iter().filter(|it| !explained.contains(&it.child)));
     Ok(())
+}
+
+/// The records that went or came with a parent, and so need no other explanation.
+pub(super) fn explained(interval: &Interval, links: &[Link]) -> HashSet<ChangeId> {
+    let follows = |it: &&Link| {
+        matches!(
+            [it.child, it.parent].map(|id| interval[id].fate),
+            [Fate::Removed, Fate::Removed] | [Fate::Added, Fate::Added]
+        )
+    };
+    links.iter().filter(follows).map(|it| it.child).collect()
 }
 
 /// Links the documents that lost a member to the deleted record of that name.

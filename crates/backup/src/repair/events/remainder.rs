@@ -152,7 +152,8 @@ impl Events {
         let mut orders: BTreeMap<&str, BTreeSet<ChangeId>> = BTreeMap::new();
         for link in self.links.iter().filter(|it| taken.contains(&it.parent) && !taken.contains(&it.child)) {
             let (child, name) = (&self[link.child], self[link.child].class.name());
-            if (child.fate, self[link.parent].fate) == (Fate::Added, Fate::Removed)
+            if link.is_mention(&self.interval)
+                && self[link.parent].fate == Fate::Removed
                 && child.bookkeeping != Some(Bookkeeping::Profiled)
                 && (!is_log_name(name) || has_word(name, &["queue"]))
             {

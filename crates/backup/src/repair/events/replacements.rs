@@ -8,18 +8,19 @@ use strongroom_core::record::{Column, ColumnId};
 
 use super::class_names::is_id_name;
 use super::interval::{ChangeId, Class, Fate, Interval, holds_time};
-use super::links::Link;
+use super::links::{Link, explained};
 
 /// Rows of up to this many columns are also paired if they differ in any single one.
 const COLUMNS_MAX: usize = 16;
 /// So many pairs must differ in the same reference, because a single one may be chance.
 const PATTERN_MIN: usize = 3;
+/// With so many cases, a list of rows that was replaced by another counts too.
+const LISTS_MIN: usize = 10;
 
 /// The pairs of a removed and an added row.
 pub(super) fn find(interval: &Interval, links: &[Link]) -> Vec<[ChangeId; 2]> {
-    // A row that went or came with its parent is explained by that.
     let follows = |it: &&Link| interval[it.child].fate == interval[it.parent].fate;
-    let explained: HashSet<ChangeId> = links.iter().filter(follows).map(|it| it.child).collect();
+    let explained = explained(interval, links);
     // Without a key, a row whose reference was cleared is another row.
     let cleared =
         links.iter().filter(follows).filter(|it| interval[it.child].schema().is_keyless()).filter_map(|link| {
@@ -74,13 +75,18 @@ fn identities(class: &Class, interval: &Interval, example: ChangeId) -> Vec<(Vec
     all
 }
 
-/// The pairs that agree in some columns with each other, and with no third row.
+/// The pairs that agree in some columns with each other and, unless there are many, with no third row.
 fn matching(interval: &Interval, ids: &[ChangeId], columns: &[ColumnId]) -> Vec<[ChangeId; 2]> {
     let mut groups: HashMap<Vec<u8>, Vec<ChangeId>> = HashMap::new();
     for id in ids {
         groups.entry(interval[*id].row.only(|it| columns.contains(&it)).as_bytes().to_vec()).or_default().push(*id);
     }
     groups.remove(&Vec::new());
-    let pairs = groups.into_values().filter_map(|group| <[ChangeId; 2]>::try_from(group).ok());
-    pairs.filter(|[one, other]| interval[*one].fate != interval[*other].fate).collect()
+    let lists = groups.into_values().map(|group| group.into_iter().partition(|id| interval[*id].fate == Fate::Removed));
+    let mut lists: Vec<(Vec<ChangeId>, Vec<ChangeId>)> = lists.collect();
+    lists.retain(|(old, new)| !old.is_empty() && !new.is_empty());
+    if lists.len() < LISTS_MIN {
+        lists.retain(|(old, new)| old.len() + new.len() == 2);
+    }
+    lists.into_iter().flat_map(|(old, new)| old.into_iter().zip(new).map(<[ChangeId; 2]>::from)).collect()
 }

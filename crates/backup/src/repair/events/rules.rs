@@ -35,7 +35,8 @@ where
     let (inference, mut rules) = (Inference::new(&interval, before, &graph), BTreeSet::new());
     for (class, mut changes) in interval.by_class() {
         changes.retain(|id| interval[*id].bookkeeping.is_none());
-        rules.extend(inference.references(&class, &changes)?.iter().map(rule));
+        // A rule for `TYPE:ID` needs the registry of types, which only a person can describe.
+        rules.extend(inference.references(&class, &changes)?.iter().filter(|it| !it.place.is_prefixed).map(rule));
     }
     Ok(rules)
 }
@@ -43,7 +44,7 @@ where
 fn rule(reference: &Reference) -> String {
     // A JSON string is also a TOML string.
     let quote = |text: &str| serde_json::Value::from(text).to_string();
-    let Reference { holder, column, place, when, target, identifier } = reference;
+    let Reference { holder, column, place, when, target, identifier, .. } = reference;
     let other = target.schema().column(*identifier).filter(|_| key_columns(target.schema()) != [*identifier]);
     let (target, other, path) = (quote(target.name()), other.map(|it| quote(&it.name)), quote(&place.path));
     let (kind, rest) = match (place.path.is_empty(), other) {

@@ -16,6 +16,8 @@ pub(super) struct Place {
     pub path: String,
     /// The name that says what the value is: that of its member, or the type beside it. Empty for the column's name.
     pub name: String,
+    /// Whether the value had this name as its prefix, as in `21:7`.
+    pub is_prefixed: bool,
 }
 
 pub(super) fn tokens(column: &Column, row: &Row) -> Vec<(Place, String)> {
@@ -24,10 +26,20 @@ pub(super) fn tokens(column: &Column, row: &Row) -> Vec<(Place, String)> {
     let items = || value.trim_matches(['{', '}']).split([',', ';']).map(str::trim).filter(|it| !it.is_empty());
     if let Some(document) = value.starts_with(['{', '[']).then(|| json_tree(&value)).flatten() {
         walk(&document, &Place::default(), &mut found);
-    } else if value.contains(['{', ',', ';']) && items().all(|it| it.parse::<u64>().is_ok() || is_uuid(it)) {
-        found.extend(items().map(|it| (Place { path: "[*]".to_owned(), name: String::new() }, it.to_owned())));
+    } else if value.contains(['{', ',', ';'])
+        && items().all(|it| it.parse::<u64>().is_ok() || is_uuid(it) || split_type(it).is_some())
+    {
+        found.extend(items().map(|it| (Place { path: "[*]".to_owned(), ..Place::default() }, it.to_owned())));
     } else {
         found.push((Place::default(), value));
+    }
+    for (place, value) in &mut found {
+        // Alone in a column, two numbers around a colon are a time or a ratio.
+        if let Some((name, id)) =
+            split_type(value).filter(|it| place.path.ends_with(']') || it.0.parse::<u64>().is_err())
+        {
+            (place.name, place.is_prefixed, *value) = (name.to_owned(), true, id.to_owned());
+        }
     }
     // Products without foreign keys write 0 or -1 for no reference.
     found.retain(|(_, it)| !matches!(it.as_str(), "" | "0" | "-1") && it.len() <= KEY_BYTES_MAX);
@@ -39,7 +51,7 @@ fn walk(value: &Value, place: &Place, found: &mut Vec<(Place, String)>) {
         Value::String(text) => found.push((place.clone(), text.clone())),
         Value::Number(number) => found.push((place.clone(), number.to_string())),
         Value::Array(items) => {
-            let place = Place { path: format!("{}[*]", place.path), name: place.name.clone() };
+            let place = Place { path: format!("{}[*]", place.path), ..place.clone() };
             for item in items {
                 walk(item, &place, found);
             }
@@ -56,11 +68,16 @@ fn walk(value: &Value, place: &Place, found: &mut Vec<(Place, String)>) {
                 let is_plain = member.starts_with(|it: char| it.is_alphabetic() || it == '_')
                     && member.chars().all(|it| it.is_alphanumeric() || it == '_');
                 let (step, name) = if is_plain { (member.as_str(), name) } else { ("*", place.name.clone()) };
-                walk(value, &Place { path: format!("{}.{step}", place.path), name }, found);
+                walk(value, &Place { path: format!("{}.{step}", place.path), name, is_prefixed: false }, found);
             }
         }
         Value::Null | Value::Bool(_) => {}
     }
+}
+
+/// The two parts of `TYPE:ID`.
+fn split_type(token: &str) -> Option<(&str, &str)> {
+    token.split_once(':').filter(|(name, id)| !name.contains(' ') && (id.parse::<u64>().is_ok() || is_uuid(id)))
 }
 
 fn is_uuid(token: &str) -> bool {

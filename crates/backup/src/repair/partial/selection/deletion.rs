@@ -25,7 +25,7 @@ impl Selection<'_, '_> {
         let has_owner_rules = self.inputs.profile.is_some_and(|it| !it.references.owners.is_empty());
         let mut found = events.consequences(&named, !has_owner_rules, self.inputs.asked.with_references);
         let mut nodes = BTreeMap::new();
-        for id in found.iter().flat_map(|(id, it)| it.needs.iter().chain([id])) {
+        for id in found.iter().flat_map(|(id, it)| it.needs.iter().chain(&it.replacements).chain([id])) {
             let change = &events[*id];
             nodes.insert(*id, self.node_of(&change.schema().name, change.key.clone(), change.row.clone())?);
         }
@@ -54,11 +54,11 @@ impl Selection<'_, '_> {
             } else if self.nodes[*id].live().is_none() {
                 self.write_whole(*id, Origin::Owned);
             }
-            let class = &self.nodes[*id].class;
-            if let Some(twin) =
-                events.replacements.get(change).filter(|_| class.schema.is_keyless() && self.nodes[*id].is_written())
-            {
-                self.deletions.push((Rc::clone(class), events[*twin].row.clone(), Some(*id)));
+            for added in consequence.replacements.iter().filter_map(|it| Some(&self.nodes[*nodes.get(it)?])) {
+                let is_untouched = added.class.schema.is_keyless() || added.live() == Some(&added.row);
+                if is_untouched && self.nodes[*id].is_written() {
+                    self.deletions.push((Rc::clone(&added.class), added.row.clone(), Some(*id)));
+                }
             }
             if !was_written {
                 self.dependencies.optional.insert(id.0);

@@ -153,6 +153,13 @@ impl Selection<'_, '_> {
             vec![self.push_triple(Triple { class: number, key, key_text, origin, wanted: None, base, live: Some(row) })]
         };
         for node in nodes {
+            // A row that only replaced an optional part is optional too, and its removal needs no confirmation.
+            if owner.is_some_and(|it| self.dependencies.optional.contains(&it.0))
+                && let Some(triple) = self.position(node).and_then(|at| self.gathered.triples.get_mut(at))
+            {
+                triple.origin = Origin::Relinked;
+                self.dependencies.optional.insert(node.0);
+            }
             match owner {
                 Some(owner) => self.depend(owner, Dependency::Owns, node),
                 None => self.dependencies.roots.extend([node.0]),
