@@ -48,20 +48,31 @@ fn log_kind(interval: &Interval, class: &Class, ids: &[ChangeId], links: &[&Link
     // Nothing but a record of the past, or an order to clean up, is created for a deleted record or an old value.
     let looks_back = |it: &&&Link| {
         let (child, parent) = (&interval[it.child], &interval[it.parent]);
-        it.is_mention(interval) && (parent.fate == Fate::Removed || has_time && quotes(child, parent))
+        it.is_mention(interval)
+            && (parent.fate == Fate::Removed
+                || has_time && (quotes(child, parent) || it.basis == Basis::Inferred && describes(child, parent)))
     };
     let witnesses: HashSet<ChangeId> = links.iter().filter(looks_back).map(|it| it.child).collect();
     let is_named = is_log_name(class.name()) && class.label.is_none();
     let mut references = interval.classes.values().flat_map(|it| &it.schema().references);
     if count(Fate::Edited) + count(Fate::Hidden) > 0 || references.any(|it| it.class == class.name()) && !is_named {
         None
-    } else if is_named && (has_time || entry.name().is_none()) || witnesses.len() * 2 > count(Fate::Added) {
+    } else if is_named && (has_time || entry.name().is_none())
+        || witnesses.len() * (if has_time { 4 } else { 2 }) > count(Fate::Added)
+    {
         Some(Bookkeeping::Log)
     } else {
         let is_loose = links.iter().all(|it| it.basis == Basis::Inferred) && class.label.is_none();
         let has_shape = has_time && !is_editable && entry.name().is_none() && key_columns(class.schema()).len() < 2;
         (is_loose && has_shape && count(Fate::Removed) == 0).then_some(Bookkeeping::PossibleLog)
     }
+}
+
+/// Whether a new row has a document with its parent's name, as the copy in a change log is.
+pub(super) fn describes(child: &Change, parent: &Change) -> bool {
+    let mut documents =
+        child.schema().columns.iter().filter_map(|it| text(it, &child.row)).filter(|it| it.starts_with('{'));
+    parent.name().is_some_and(|name| documents.any(|it| it.contains(&format!("\"{name}\""))))
 }
 
 /// Whether a new row has a value that its parent lost.

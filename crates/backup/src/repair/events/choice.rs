@@ -134,6 +134,8 @@ impl Events {
         let counted: Vec<Vec<ChangeId>> =
             suspicions.iter().map(|it| self.interval.ids().filter(|id| it.counts(&self[*id])).collect()).collect();
         let has_data = counted.iter().flatten().any(|id| self[*id].bookkeeping.is_none());
+        let edits = suspicions.iter().zip(&counted).filter(|it| it.0.field().is_some());
+        let edits: HashSet<ChangeId> = edits.flat_map(|it| it.1).copied().collect();
         for (at, (suspicion, mut ids)) in suspicions.iter().zip(counted).enumerate() {
             let had_any = !ids.is_empty();
             ids.retain(|id| match self[*id].bookkeeping {
@@ -143,7 +145,11 @@ impl Events {
                 Some(Bookkeeping::Profiled) | None => true,
             });
             choice.unfounded.extend((had_any && ids.is_empty()).then_some(at));
-            let outliers = self.outliers(suspicion, &ids);
+            // Rows that merely follow a suspect edit of their parents go where those go.
+            let follows =
+                |id: &&ChangeId| self.is_rewritten(**id) && self.parents(**id).any(|it| edits.contains(&it.parent));
+            let is_secondary = suspicion.field().is_none() && ids.iter().filter(follows).count() * 3 > ids.len() * 2;
+            let outliers = if is_secondary { ids.iter().copied().collect() } else { self.outliers(suspicion, &ids) };
             for id in ids.into_iter().filter(|id| !outliers.contains(id)) {
                 choice.suspect.entry(id).or_default().extend(suspicion.field().map(str::to_owned));
             }

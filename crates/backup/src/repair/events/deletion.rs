@@ -133,13 +133,13 @@ impl Events {
             }
             let mut needs = Vec::new();
             if fields.is_empty() {
-                if self.children(id).any(|it| {
-                    !it.is_embedded && self[it.child].fate == Fate::Added && self[it.child].bookkeeping.is_none()
-                }) {
+                let parts =
+                    || self.children(id).filter(|it| !it.is_embedded && !self.replacements.contains_key(&it.child));
+                if parts().any(|it| self[it.child].fate == Fate::Added && self[it.child].bookkeeping.is_none()) {
                     continue;
                 }
                 fields.extend(change.fields.iter().filter(|it| !change.is_prose(it) || is_emptied(it)).cloned());
-                needs.extend(self.children(id).filter(|it| !it.is_embedded).map(|it| it.child).filter(is_removed));
+                needs.extend(parts().map(|it| it.child).filter(is_removed));
             }
             let own = fields.clone();
             fields.extend(

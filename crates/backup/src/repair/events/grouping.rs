@@ -125,11 +125,22 @@ impl Events {
                 pending.extend(children.filter(|it| reached.insert(*it)));
             }
             (
-                change.fate <= Fate::Hidden,
+                change.fate <= Fate::Hidden && !self.is_rewritten(*id),
                 is_top,
                 change.name().is_some() && reached.len() * 2 >= members.len(),
                 reached.len(),
             )
+        })
+    }
+
+    /// Whether a row is among those that the application writes again with each edit of their parent, as in a search index.
+    pub(super) fn is_rewritten(&self, id: ChangeId) -> bool {
+        self.parents(id).filter(|it| self[it.parent].fate == Fate::Edited).any(|link| {
+            let alike = self
+                .children(link.parent)
+                .take(VISITS_PER_MEMBER)
+                .filter(|it| it.kind(&self.interval) == link.kind(&self.interval));
+            alike.map(|it| it.child).chain([id]).any(|it| self.replacements.contains_key(&it))
         })
     }
 

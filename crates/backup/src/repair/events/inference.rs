@@ -12,7 +12,7 @@ use strongroom_core::graph::{Kind, ReferenceGraph, Target};
 use strongroom_core::record::{Column, ColumnId};
 
 use super::class_names::{ClassNames, common_prefix, is_id_name, is_type_name};
-use super::interval::{ChangeId, Class, Fate, Interval, Snapshot};
+use super::interval::{ChangeId, Class, Fate, Interval, Snapshot, has_word};
 use super::tokens::{Place, is_distinctive, tokens};
 use crate::snapshot::values::text;
 use crate::snapshot::view::ViewError;
@@ -263,6 +263,12 @@ impl<'a> Inference<'a> {
         rows: &Population,
     ) -> Result<Option<Reference>, ViewError> {
         let (is_id, mut best) = (is_id_name(slot.name()) || slot.when.is_some(), None);
+        // Documents are full of numbers, and a count follows the deletions that it counts.
+        if !is_id
+            && (!slot.place.name.is_empty() || has_word(slot.name(), &["count", "total", "size", "num", "number"]))
+        {
+            return Ok(None);
+        }
         let kept = std::cell::LazyCell::new(|| slot.values(rows.unchanged.iter()));
         for reference in self.candidates(slot, matches) {
             let fate = |value: &str| self.resolve(&reference, value).map(|id| self.interval[id].fate);
@@ -282,7 +288,10 @@ impl<'a> Inference<'a> {
             let is_cleared = holders.iter().all(|it| {
                 matches!(self.interval[it.holder].delta.after.as_ref(), Some(row) if tokens(&slot.column, row).is_empty())
             });
-            let is_spread = values.len() >= 3 && holders.len() >= 3 && values.len() as u64 * 2 >= size;
+            let is_spread = holders.iter().all(|it| self.interval[it.holder].fate == Fate::Removed)
+                && values.len() >= 3
+                && holders.len() >= 3
+                && values.len() as u64 * 2 >= size;
             // Among classes that fit equally well, the one that many others refer to is the likeliest.
             let declared = self.interval.classes.values().flat_map(|it| &it.schema().references);
             let rank = (

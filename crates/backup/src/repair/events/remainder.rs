@@ -6,6 +6,7 @@ use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::Finding;
 use strongroom_model::text::{count, plural, quoted};
 
+use super::bookkeeping::describes;
 use super::choice::{Choice, Group};
 use super::grouping::{Event, Events};
 use super::interval::{Bookkeeping, Change, ChangeId, Fate, has_word};
@@ -149,13 +150,17 @@ impl Events {
 
     /// The new entries of queues that refer to records which come back.
     fn pending_orders(&self, taken: &BTreeSet<ChangeId>, command: &str) -> Vec<Finding> {
+        let logs = self.links.iter().filter(|it| {
+            self[it.child].bookkeeping == Some(Bookkeeping::Log) && describes(&self[it.child], &self[it.parent])
+        });
+        let logs: HashSet<&str> = logs.map(|it| self[it.child].class.name()).collect();
         let mut orders: BTreeMap<&str, BTreeSet<ChangeId>> = BTreeMap::new();
         for link in self.links.iter().filter(|it| taken.contains(&it.parent) && !taken.contains(&it.child)) {
             let (child, name) = (&self[link.child], self[link.child].class.name());
             if link.is_mention(&self.interval)
                 && self[link.parent].fate == Fate::Removed
                 && child.bookkeeping != Some(Bookkeeping::Profiled)
-                && (!is_log_name(name) || has_word(name, &["queue"]))
+                && (!is_log_name(name) && !logs.contains(name) || has_word(name, &["queue"]))
             {
                 orders.entry(name).or_default().insert(link.child);
             }

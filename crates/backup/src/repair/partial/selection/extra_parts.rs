@@ -9,7 +9,7 @@ use strongroom_connector::live::Hold;
 use strongroom_connector::row::{Row, Value};
 use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::SourceError;
-use strongroom_core::record::ColumnId;
+use strongroom_core::record::{CellKind, Codec, ColumnId};
 
 use super::classes::Class;
 use super::{NodeId, Reach, Selection};
@@ -172,7 +172,19 @@ impl Selection<'_, '_> {
             }
             return Ok(Vec::new());
         };
-        let found = self.session.find(&table.planned.live, columns, values, Hold::Nothing)?.into_iter().flatten();
+        // A reference by type and id can't lead to a key that its column could not hold.
+        let fits = |(id, value): (&ColumnId, &Value)| match table
+            .schema()
+            .column(*id)
+            .filter(|_| value.kind == CellKind::Text)
+            .map(|it| it.codec)
+        {
+            Some(Codec::Integer) => value.bytes.iter().all(u8::is_ascii_digit),
+            Some(Codec::Uuid) => value.bytes.len() >= 32,
+            _ => true,
+        };
+        let values: Vec<Vec<Value>> = values.iter().filter(|it| columns.iter().zip(*it).all(fits)).cloned().collect();
+        let found = self.session.find(&table.planned.live, columns, &values, Hold::Nothing)?.into_iter().flatten();
         let rows: BTreeMap<_, _> = found.filter_map(|row| Some((table.key(&row).ok()?, row))).collect();
         Ok(rows.into_values().map(|row| (Rc::clone(&class), row)).collect())
     }
