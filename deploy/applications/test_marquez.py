@@ -136,7 +136,7 @@ class Marquez:
             self.call(
                 "PUT",
                 f"namespaces/warehouse/jobs/load_{name}",
-                {"type": "BATCH", "inputs": [], "outputs": [], "description": "TODO"},
+                {"type": "BATCH", "inputs": [], "outputs": [], "description": "unknown"},
             )
 
         def report_temporary_tables() -> None:

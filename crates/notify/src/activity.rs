@@ -140,7 +140,7 @@ impl Activity {
         if has_restores {
             // The counts precede the report, so the previous check may have passed them.
             read(coordinator, first.saturating_sub(AUDIT_PAGE.into())..end, |_, event| {
-                add_counts(&event, &mut operations)
+                add_counts(&event, &mut operations);
             })?;
         }
         warnings.extend(damage.iter().filter_map(|(object, time)| Event::damage(object, *time, overview)));

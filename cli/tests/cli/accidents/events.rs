@@ -162,14 +162,14 @@ fn with_owned_restores_what_the_deletion_took_and_cleared() {
 #[test]
 fn rows_that_the_application_computed_again_or_handed_on_are_put_back() {
     let place = after(&[r#"CREATE TABLE zone (id INTEGER PRIMARY KEY, name TEXT, parent_id INT, route_id INT);
-        CREATE TABLE route (id INTEGER PRIMARY KEY, hops TEXT);
+        CREATE TABLE route (id INTEGER PRIMARY KEY, path TEXT);
         CREATE TABLE pin (zone_id INT, note TEXT);
         INSERT INTO zone VALUES (1, 'all', NULL, 5), (2, 'north', 1, NULL), (3, 'hall', 2, NULL);
         INSERT INTO route VALUES (5, '["zone:2","zone:3"]'); INSERT INTO pin VALUES (2, 'door')"#]);
     place.change(
         "app.db",
         r#"DELETE FROM zone WHERE id = 2; UPDATE zone SET parent_id = 1 WHERE id = 3; UPDATE pin SET zone_id = NULL;
-        UPDATE route SET id = 6, hops = '["zone:3"]'; UPDATE zone SET route_id = 6 WHERE id = 1"#,
+        UPDATE route SET id = 6, path = '["zone:3"]'; UPDATE zone SET route_id = 6 WHERE id = 1"#,
     );
     place.run(&["backup", "app"]).done();
     let said = place.run(&["restore", "app@latest~1", "--record", "zone:2", "--with-owned", "--to", "app"]).done().out;

@@ -183,9 +183,12 @@ impl Change {
         self.class.schema()
     }
 
-    /// The record's name.
+    /// The record's name. A document is none, whatever its column is called.
     pub fn name(&self) -> Option<String> {
-        self.class.identity.name(self.row.as_bytes())
+        self.class
+            .identity
+            .name(self.row.as_bytes())
+            .filter(|it| !it.starts_with("[[") && !it.starts_with("[\"") && !it.starts_with("{\""))
     }
 
     /// A field before and after the change; `None` where it is blank.

@@ -31,7 +31,11 @@ impl Selection<'_, '_> {
         }
         self.locate(&nodes.values().copied().collect::<Vec<_>>(), Hold::Nothing)?;
         let node = |id: &ChangeId| nodes.get(id).map(|it| &self.nodes[*it]);
-        found.retain(|id, _| node(id).is_some_and(|it| it.class.target().is_some() && it.reuse().is_none()));
+        found.retain(|id, _| {
+            node(id).is_some_and(|it| {
+                it.class.target().is_some() && (events[*id].fate != Fate::Removed || it.reuse().is_none())
+            })
+        });
         loop {
             let is_there = |id: &ChangeId| found.contains_key(id) || node(id).is_some_and(|it| !it.stays_deleted());
             let stranded = found
