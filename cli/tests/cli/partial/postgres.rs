@@ -208,7 +208,7 @@ fn what_stands_against_a_restore_is_told_before_and_refused() {
         assert_eq!(kinds, ["no_column", "no_default"]);
 
         for (arguments, code) in [
-            (&["--class", "loose"][..], 1),
+            (&["--class", "loose"][..], 0),
             (&["--class", "nowhere"], 1),
             (&["--record", "node:x"], 1),
             (&["--record", "node:1,2"], 2),

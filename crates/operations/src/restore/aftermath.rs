@@ -40,10 +40,10 @@ impl Aftermath {
         let next = format!(
             "unknown. To find parts that no rule describes, run `strongroom backup {source}`, and restore from {id} again"
         );
-        let unseen = Caveat::LeftAlone.note("changes since the last backup", next);
+        let unseen = asked.with_owned.then(|| Caveat::LeftAlone.note("changes since the last backup", next));
         let read = || -> Result<Self, Failure> {
             let Some(end) = end_of_interval(reader, snapshot, asked)? else {
-                return Ok(Self { events: None, finding: Some(unseen) });
+                return Ok(Self { events: None, finding: unseen });
             };
             let range = match snapshot.point {
                 Some(_) => format!("{source} --transaction ID"),
@@ -53,7 +53,7 @@ impl Aftermath {
             let is_unseen = !asked.records.is_empty() && versions(snapshot, asked)? == versions(&end, asked)?;
             Ok(Self {
                 events: Some((events::between(reader, [snapshot, &end], &progress)?, command)),
-                finding: is_unseen.then_some(unseen),
+                finding: unseen.filter(|_| is_unseen),
             })
         };
         read().unwrap_or_else(|failure| {

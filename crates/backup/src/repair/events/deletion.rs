@@ -45,8 +45,11 @@ impl Events {
                 // If the deletion only cleared this reference in other records, it did not delete this one.
                 let is_part = |it: &&Link| {
                     let child = &self[it.child];
-                    let is_loose =
-                        it.is_embedded && child.name().is_some() || clearing.contains(&it.kind(&self.interval));
+                    let is_loose = if it.is_embedded {
+                        child.name().is_some()
+                    } else {
+                        clearing.contains(&it.kind(&self.interval))
+                    };
                     child.fate <= Fate::Hidden
                         && (child.bookkeeping.is_none() || self.is_lost_history(it.child, id))
                         && (it.is_required || !is_loose && (it.is_embedded || !ancestors.contains(&it.child)))
