@@ -147,8 +147,9 @@ fn slow_a_plan_names_a_rediscovered_ci_and_captured_tickets_are_linked_again() {
     let (cmdb_only, with_tasks) = (room(&server, ""), room(&server, "&tables=task"));
     delete(&server, "cmdb_ci", &ci);
     let other = insert(&server, "cmdb_ci_linux_server", &json!({"name": "ci-0"}));
-    let plan = cmdb_only.restore("app", &[&WITH_PARTS[..], &["--plan"]].concat()).done();
-    assert_prints(&plan, &["may become a duplicate", &other, "tables=task"]);
+    let plan = cmdb_only.restore("app", &[&WITH_PARTS[..], &["--plan"]].concat()).ended_with(1);
+    assert_prints(&plan, &["has taken its place", &other, "tables=task"]);
+    delete(&server, "cmdb_ci", &other);
     with_tasks.restore("app", &WITH_PARTS).done();
     assert_eq!(table(&server, "incident")[0]["cmdb_ci"], ci);
 }
