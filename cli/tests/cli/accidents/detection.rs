@@ -70,3 +70,36 @@ fn only_references_that_break_after_a_restore_are_reported() {
     }
     assert!(!backup_after(&place, "insert into rack values (2, 'a'), (3, 'b')").contains("broken"));
 }
+
+#[test]
+fn a_change_that_is_copied_from_one_template_is_ordinary() {
+    const TABLES: &str = "CREATE TABLE host (id INTEGER PRIMARY KEY);
+        CREATE TABLE probe (id INTEGER PRIMARY KEY, host INT REFERENCES host, origin INT REFERENCES probe,
+            name TEXT, delay TEXT, unit TEXT, note TEXT);
+        CREATE TABLE label (probe INTEGER PRIMARY KEY REFERENCES probe, name TEXT);
+        WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 120) INSERT INTO host SELECT i FROM n;
+        INSERT INTO probe SELECT id, id, iif(id, 0, NULL), 'load', '1m', 'ms', 'text' FROM host;
+        INSERT INTO label SELECT id, 'system' FROM probe;
+        CREATE TABLE area (id INTEGER PRIMARY KEY, host INT REFERENCES host, parent INT REFERENCES area,
+            name TEXT, kind TEXT, state TEXT);
+        INSERT INTO area SELECT id, id, iif(id, 0, NULL), 'area-' || id, 'room', 'open' FROM host";
+    const ORDINARY: &str = "UPDATE probe SET delay = '5m';
+        INSERT INTO probe SELECT id + 200, host, origin + 200, 'ping', delay, unit, note FROM probe;
+        INSERT INTO label SELECT probe + 200, name FROM label";
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    place.source("cmdb", TABLES);
+    backup_after(&place, "");
+    let ordinary = backup_after(&place, ORDINARY);
+    assert!(!ordinary.contains("overwritten") && !ordinary.contains("added to"), "{ordinary}");
+    for (accident, expected) in [
+        ("UPDATE probe SET unit = 's'", "unit overwritten in 242"),
+        ("UPDATE probe SET note = '' WHERE name = 'load'", "note blanked in 121"),
+        ("UPDATE probe SET delay = '1s' WHERE origin = 0", "delay overwritten in 120"),
+        ("UPDATE area SET state = 'closed'", "state overwritten in 121"),
+        ("INSERT INTO probe SELECT id + 400, id, 200, 'ping', '5m', 's', 'text' FROM host", "121 added to 242"),
+    ] {
+        let found = backup_after(&place, accident);
+        assert!(found.contains(expected), "{accident}: {found}");
+    }
+}

@@ -132,7 +132,7 @@ impl ClassCheck<'_> {
         let work = OrdinaryWork { pair: &self.pair, new, snapshots: self.snapshots };
         for (measure, count) in counts.measures.iter().filter(|(measure, _)| judge.limit(measure).is_none()) {
             let Some(number) = numbers.get_mut(measure) else { continue };
-            // Replacements are paired only after an exact count.
+            // Added and removed records are examined only after an exact count.
             if judge.judge(measure, *number) == Judgement::Routine || counts.step > 1 && measure.field().is_none() {
                 continue;
             }
@@ -143,7 +143,7 @@ impl ClassCheck<'_> {
             *number = count.records.saturating_sub(records).min(*number);
             if let Some(field) = measure.field() {
                 ordinary.insert(Measure::Ordinary(field.clone()), records);
-            } else if judge.limit(&Measure::Added).is_none() {
+            } else if *measure == Measure::Removed && judge.limit(&Measure::Added).is_none() {
                 numbers.entry(Measure::Added).and_modify(|added| *added = added.saturating_sub(records));
             }
         }

@@ -2,6 +2,8 @@
 //!
 //! Changes that fit no pattern stay suspect.
 
+mod templates;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_core::record::{Cell, Column, ColumnId, KeySpec};
@@ -72,6 +74,7 @@ impl<'a> OrdinaryWork<'a> {
             _ if sampled < SAMPLE_MIN || self.new.schema().is_keyless() => 0,
             Measure::Changed(field) => self.changes(field, count)?,
             Measure::Removed => self.replacements(count)?,
+            Measure::Added => self.copied_additions(count)?,
             _ => 0,
         };
         Ok(if ordinary * 10 >= sampled * 9 { scale(count.records, ordinary as u64, sampled as u64) } else { 0 })
@@ -96,7 +99,7 @@ impl<'a> OrdinaryWork<'a> {
         }
         edits.retain(|it| !it.new.is_empty());
         let reported = if self.is_reference(field) { 0 } else { self.reported(&edits, count.records) };
-        Ok(reported.max(upgrades(&edits)).max(self.moved_pointers(&edits)?))
+        Ok(reported.max(upgrades(&edits)).max(self.moved_pointers(&edits)?).max(self.copied_edits(field, &edits)?))
     }
 
     fn is_reference(&self, field: &FieldName) -> bool {
