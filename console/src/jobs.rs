@@ -74,6 +74,8 @@ impl Observer for Monitor {
 pub(crate) struct Outcome {
     pub(crate) summary: String,
     pub(crate) details: Markup,
+    /// These may name records outside the restore, so they are only for people who may read records.
+    pub(crate) notes: Markup,
     /// Whether a part of the work is left.
     pub(crate) is_incomplete: bool,
     /// The id of what it has restored.

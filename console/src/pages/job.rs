@@ -128,7 +128,10 @@ pub(crate) fn show(context: &Context<'_>, id: &str) -> Result<Response, Failure>
                 (progress(&job.monitor))
                 p.hint { "This page reloads by itself. The work goes on if you leave it, and is listed under Restores." }
             },
-            Some(Ok(done)) => (outcome(done, &html! { a.button href={ "/sources/" (source) } { "Back to " (source) } })),
+            Some(Ok(done)) => {
+                (outcome(done, &html! { a.button href={ "/sources/" (source) } { "Back to " (source) } }))
+                (done.notes)
+            },
             Some(Err(failure)) => (failed(context, &job.form, failure, decided.as_ref())),
         }
     };

@@ -123,6 +123,8 @@ fn finish(client: &Client, order: &Order, report: &PartialReport) -> Outcome {
     }
     let names = super::open(client, &order.source, &report.subject.snapshot.to_string()).ok();
     let steps = report.subject.recovery(plan).after_restore;
+    let listed = preview::lines(names.as_ref(), plan, 0..PAGE_ROWS);
+    let notes = html! { @if let Ok((labels, _)) = &listed { (note_cards(labels, plan)) } };
     let details = html! {
         @match &hook {
             Some(Ok(())) => div.notice.good { "The application's after_restore hook ran successfully." },
@@ -135,14 +137,14 @@ fn finish(client: &Client, order: &Order, report: &PartialReport) -> Outcome {
             p { "An after_restore hook can do this automatically." }
         } }
         (conflict_notice(plan))
-        @match preview::lines(names.as_ref(), plan, 0..PAGE_ROWS) {
-            Ok((labels, lines)) => { (note_cards(&labels, plan)) section.card {
+        @match listed {
+            Ok((labels, lines)) => section.card {
                 (plan_table::totals(&labels, plan))
                 details open[lines.len() < PAGE_ROWS] {
                     summary { @if plan.records.len() > lines.len() { "The first " (lines.len()) " of " (text::count(plan.records.len() as u64)) " records" } @else { "Records" } }
                     (plan_table::lines(&labels, &lines))
                 }
-            } },
+            },
             Err(failure) => (layout::failure(&failure)),
         }
     };
@@ -152,6 +154,7 @@ fn finish(client: &Client, order: &Order, report: &PartialReport) -> Outcome {
     Outcome {
         summary: format!("{records} written, read back and verified in {took}."),
         details,
+        notes,
         is_incomplete: is_blocked || has_omissions || matches!(hook, Some(Err(_))),
         restore: (written > 0).then_some(report.restore),
     }

@@ -191,13 +191,18 @@ pub(crate) fn show(context: &Context<'_>, id: &str) -> Result<Response, Failure>
     let it = find(context, id)?;
     let (may_review, approver) = (is_owner(context, &it.source), it.past.as_ref().and_then(|it| it.approver.as_ref()));
     let undo = undo_action(context, &it);
+    // The warnings and notes of a record restore name records that it left alone, which an owner does not review.
+    let shows_notes = it.kind != RestoreKind::Partial || it.is_own(context) || context.person().may_restore();
     let markup = html! {
         p.crumbs { a href="/restores" { "Restores" } " / " a href={ "/sources/" (it.source) } { (it.source) } }
         h1 { (it.title()) " " (it.badges()) }
         p.lead { "By " (it.operator) " at " (text::time(it.time)) @if let Some(approver) = approver { ", approved by " (approver) } ". " code { (text::short(it.id)) } }
         @if let Some(own) = it.job.as_ref().filter(|_| may_review || it.is_own(context)) {
-            (warnings(&own.monitor.warnings()))
-            @if let Some(Ok(done)) = &*locked(&own.ended) { (job::outcome(done, &undo)) }
+            @if shows_notes { (warnings(&own.monitor.warnings())) }
+            @else if !own.monitor.warnings().is_empty() { div.notice.warn {
+                "This restore has warnings, which may name records that your role can't read. Ask " (it.operator) " about them."
+            } }
+            @if let Some(Ok(done)) = &*locked(&own.ended) { (job::outcome(done, &undo)) @if shows_notes { (done.notes) } }
         } @else if let Some(past) = &it.past {
             div.notice.confirm.bad[past.failed != 0] {
                 p { strong { @match past.records {

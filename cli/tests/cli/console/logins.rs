@@ -104,6 +104,21 @@ fn slow_entra_id_works_with_its_defaults_and_its_refusals_are_explained() {
 }
 
 #[test]
+fn slow_an_owner_who_is_a_viewer_does_not_see_the_records_that_a_revert_left_alone() {
+    let team = Team::start();
+    team.place.run(&["source", "set", "cmdb", "--owner", "vera@acme.example"]).done();
+    team.place.change("cmdb.db", "DELETE FROM ci WHERE id = 1; INSERT INTO ci VALUES (3, 'planted')");
+    team.place.run(&["backup", "cmdb"]).done();
+    let (rita, vera) = (team.person("rita", "restore-operator"), Visitor::at(&team.url));
+    let first = team.place.snapshots().remove(0);
+    let plan = rita.get(&format!("/sources/cmdb/revert?before={first}&after=cmdb@latest&event=ci:1"));
+    let done = rita.press(&plan, "Revert 1 record", &[]);
+    done.has(&["events left alone", "planted"]);
+    team.log_in(&vera, "vera@acme.example", json!({ "groups": [GROUP] }));
+    assert!(!vera.get(&done.path).has(&["1 record was written", "Sign off"]).html.contains("planted"));
+}
+
+#[test]
 fn a_renewed_certificate_is_served_once_both_of_its_files_are_there() {
     let (place, authorities) = (room(), ["old", "new"].map(Authority::new));
     let [old, new] =
