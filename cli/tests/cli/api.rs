@@ -94,6 +94,14 @@ impl Room {
         assert_eq!(state(), damaged);
     }
 
+    /// Checks that a namesake stops the restore of a record, and then replaces the namesake.
+    #[track_caller]
+    fn assert_replaces_namesake(&self, record: &str) {
+        let plan = self.restore("app", &["--record", record, "--plan"]).ended_with(1);
+        crate::mysql::assert_prints(&plan, &["has taken its place"]);
+        self.restore("app", &["--record", record, "--on-conflict", "overwrite"]).done();
+    }
+
     /// Checks that a partial restore repairs what `damage` does to `state`, and that an undo brings the damage back.
     #[track_caller]
     fn assert_repairs<S: PartialEq + Debug>(&self, state: impl Fn() -> S, damage: impl FnOnce(), arguments: &[&str]) {

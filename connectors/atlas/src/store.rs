@@ -330,6 +330,10 @@ impl Store for AtlasStore {
         Ok(found)
     }
 
+    fn can_get_by(&self, column: &str, _: &str) -> bool {
+        column == QUALIFIED_NAME
+    }
+
     fn cascades(
         &mut self,
         schema: &ClassSchema,

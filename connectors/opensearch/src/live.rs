@@ -100,6 +100,26 @@ impl Store for Server {
         Ok(self.hits_by_id(&index, &ids)?.into_iter().map(|hit| from_hit(schema, hit)).collect())
     }
 
+    fn get_by(&mut self, schema: &ClassSchema, column: &str, values: &[String]) -> Result<Vec<Document>, SourceError> {
+        let Some(index) = self.index(&schema.name)? else { return Ok(Vec::new()) };
+        self.refresh(&index.name)?;
+        let is_wanted = |document: &Document| document.get(column).is_some_and(|it| values.contains(it));
+        if let Some(hits) = self.hits_by_keyword(&index, column, values)? {
+            return Ok(hits.into_iter().map(|hit| from_hit(schema, hit)).filter(is_wanted).collect());
+        }
+        let mut found = Vec::new();
+        self.scan(schema, &mut |document| {
+            found.extend(is_wanted(&document).then_some(document));
+            Ok(())
+        })?;
+        Ok(found)
+    }
+
+    /// A field that is not a keyword takes a scan, which is better than a duplicate.
+    fn can_get_by(&self, _: &str, _: &str) -> bool {
+        true
+    }
+
     fn scan(&mut self, schema: &ClassSchema, visit: &mut DocumentVisitor<'_>) -> Result<(), SourceError> {
         let Some(index) = self.index(&schema.name)? else { return Ok(()) };
         let failed = |failure: String| self.http.error(failure).about(&schema.name);

@@ -13,6 +13,9 @@ pub(crate) const KEEP_ALIVE: &str = "10m";
 /// A scroll can't adapt its page size to large documents.
 const SCROLL_PAGE: usize = 200;
 
+/// The most hits of a search by keyword.
+const KEYWORD_HITS_MAX: usize = 512;
+
 /// The result of counting documents.
 #[derive(Default)]
 pub(crate) struct Count {
@@ -62,6 +65,26 @@ impl Server {
         Ok(hits)
     }
 
+    /// The hits that may have one of these cells in a top-level field; `None` if one search can't find them all.
+    pub(crate) fn hits_by_keyword(
+        &self,
+        index: &Index,
+        name: &str,
+        cells: &[String],
+    ) -> Result<Option<Vec<Json>>, SourceError> {
+        let string = |cell: &String| if let Json::String(text) = Json::from_cell(cell) { Some(text) } else { None };
+        let Some(values) = cells.iter().map(string).collect::<Option<Vec<String>>>() else { return Ok(None) };
+        let Some(path) = keyword_path(&index.mappings, name, &values) else { return Ok(None) };
+        let size = KEYWORD_HITS_MAX.min(index.result_window());
+        let query = json!({ "size": size, "query": { "terms": { path: values } } });
+        let mut found = self.http.json(&self.search_request(&[&index.name, "_search"], query))?;
+        if let Some(failure) = shard_failure(&found) {
+            return Err(self.http.error(failure).about(&index.name));
+        }
+        let hits = found.take("hits").take("hits").into_items();
+        Ok((hits.len() < size).then_some(hits))
+    }
+
     /// Visits the hits of the available shards, page by page. Unlike a point in time, this works in all versions on an
     /// index that has lost a shard.
     pub(crate) fn scroll(
@@ -96,6 +119,20 @@ impl Server {
         }
         Ok(())
     }
+}
+
+/// The field, or one of its multi-fields, that indexes these values as keywords.
+fn keyword_path(mappings: &Json, name: &str, values: &[String]) -> Option<String> {
+    let is_keyword = |mapping: &Json| {
+        mapping.get("type").text() == "keyword"
+            && (mapping.get("index").is_null() || mapping.get("index").is_true())
+            && mapping.get("ignore_above").count().is_none_or(|most| values.iter().all(|it| it.len() as u64 <= most))
+    };
+    let mapping = mappings.get("properties").get(name);
+    if is_keyword(mapping) {
+        return Some(name.to_owned());
+    }
+    mapping.get("fields").members().find(|it| is_keyword(it.1)).map(|(suffix, _)| format!("{name}.{suffix}"))
 }
 
 pub(crate) fn total_hits(response: &Json) -> Option<u64> {

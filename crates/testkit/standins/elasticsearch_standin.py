@@ -1,6 +1,7 @@
 """A stand-in for Elasticsearch 8, written from its API documentation: indices, aliases, bulk, and points in time.
 
-It indexes nothing: the only queries are match_all, ids and exists on _routing. Writes are searchable after a refresh.
+It indexes nothing: the only queries are match_all, ids, terms on a top-level field or its multi-fields, and exists on
+_routing. Writes are searchable after a refresh.
 
 Options: failed_shards and lossy_pages (searches that get that fault), rejected_items, bulks_left, version, forbidden
 (patterns of path segments), unsearchable (documents that only the statistics count), busy (other clients search), and
@@ -128,6 +129,8 @@ class Cluster(Service):
         ]
         hits = [hit for hit in hits if "ids" not in query or hit["_id"] in query["ids"]["values"]]
         hits = [hit for hit in hits if "exists" not in query or "_routing" in hit]
+        for path, values in query.get("terms", {}).items():
+            hits = [hit for hit in hits if hit["_source"].get(path.partition(".")[0]) in values]
         page = [hit for hit in hits if hit["sort"] > body.get("search_after", [-1])][:size]
         status: Json = {"total": shards, "successful": shards, "skipped": 0, "failed": 0}
         if page and self.take("failed_shards"):

@@ -176,6 +176,18 @@ fn a_revert_keeps_a_later_edit_of_the_same_entity() {
 }
 
 #[test]
+fn a_rediscovered_entity_is_a_namesake() {
+    let server = catalog();
+    put(&server, "table", "stock", &[], &Value::Null);
+    let room = Room::backed_up(&server.url(), &[]);
+    delete(&server, "stock");
+    put(&server, "table", "newer", &[], &json!({"attributes": {"qualifiedName": "stock@prod"}}));
+    room.assert_replaces_namesake("table:stock");
+    let status = |guid| get(server.http, &format!("/api/atlas/v2/entity/guid/{guid}"))["entity"]["status"].take();
+    assert_eq!(["stock", "newer"].map(status), ["ACTIVE", "DELETED"]);
+}
+
+#[test]
 fn a_full_restore_names_a_namesake_and_never_gives_two_entities_one_guid() {
     let server = catalog();
     let room = Room::backed_up(&server.url(), &[]);

@@ -95,6 +95,19 @@ fn single_entries_come_back_and_passwords_are_left_alone() {
 }
 
 #[test]
+fn a_newer_entry_with_the_same_uid_is_a_namesake() {
+    let Some(server) = Slapd::start("a_newer_entry_with_the_same_uid_is_a_namesake") else { return };
+    let person =
+        |name: &str| format!("dn: cn={name},{BASE}\nobjectClass: inetOrgPerson\ncn: {name}\nsn: Doe\nuid: jo\n\n");
+    server.modify(&[ROOT, &person("Jo")].concat());
+    let (room, intact) = (Room::backed_up(&server.url(), &LOGIN), server.entries());
+    server.modify(&deletion(&format!("cn=Jo,{BASE}")));
+    server.modify(&person("Joanna"));
+    room.assert_replaces_namesake("ldap_entry:uid=jo");
+    assert_eq!(server.entries(), intact);
+}
+
+#[test]
 fn an_erased_entry_is_left_out_of_a_restore_and_of_its_undo() {
     let Some(server) = directory("an_erased_entry_is_left_out_of_a_restore_and_of_its_undo") else { return };
     let room = Room::backed_up(&server.url(), &LOGIN);

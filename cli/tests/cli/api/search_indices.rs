@@ -127,6 +127,28 @@ fn revert(http: Http, url: &str) {
 }
 
 #[test]
+fn a_document_that_was_indexed_again_under_another_id_is_a_namesake() {
+    let (server, files) = (StandIn::start("elasticsearch"), crate::harness::Place::empty());
+    let profile = files.path("profile.toml");
+    let rules = "name = 'own'\nproduct = 'Own'\nclasses.hosts = { natural_keys = [['serial'], ['number']] }";
+    std::fs::write(&profile, rules).unwrap();
+    let properties =
+        json!({"serial": {"type": "text", "fields": {"raw": {"type": "keyword"}}}, "number": {"type": "long"}});
+    call(server.http, "PUT", "/hosts", &json!({"mappings": {"properties": properties}}));
+    let bulk = |lines: &str| drop(server.http.send("POST", "/hosts/_bulk", lines));
+    let index = |id: &str, source: &Value| bulk(&format!("{}\n{source}\n", json!({"index": {"_id": id}})));
+    index("old", &json!({"serial": "X1", "number": 1}));
+    index("other", &json!({"serial": "X2", "number": 2}));
+    let room = Room::backed_up(&server.url(), &["--profile", profile.to_str().unwrap()]);
+    let intact = documents(server.http, "hosts");
+    bulk("{\"delete\":{\"_id\":\"old\"}}\n");
+    index("searched", &json!({"serial": "X1"}));
+    index("scanned", &json!({"number": 1}));
+    room.assert_replaces_namesake("hosts:old");
+    assert_eq!(documents(server.http, "hosts"), intact);
+}
+
+#[test]
 fn slow_a_revert_keeps_a_later_edit_of_the_same_document() {
     let server = StandIn::start("elasticsearch");
     revert(server.http, &server.url());

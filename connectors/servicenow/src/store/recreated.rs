@@ -19,7 +19,8 @@ fn is_searchable(value: &str) -> bool {
 }
 
 impl TableStore {
-    /// Warns of live CIs that have taken the place of deleted ones, as those that Discovery creates do.
+    /// Warns of live CIs that have taken the place of deleted ones, as those that Discovery creates do. The conflict
+    /// `namesake` does not cover a full restore, an undo, or a source without a profile.
     pub(super) fn review_recreated(&mut self, class: &str, writes: &[Write]) -> Result<(), SourceError> {
         if !self.catalog.extends(class, CI) {
             return Ok(());

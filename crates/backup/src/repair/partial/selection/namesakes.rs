@@ -97,7 +97,7 @@ impl Selection<'_, '_> {
                         let own_key = table.key(holder)?;
                         let after = planned.get(&own_key).map_or(Some(holder), Option::as_ref);
                         if after.is_some_and(|it| content(it, &key.columns) == claim.value)
-                            && self.is_namesake(&class, table, &claim.row, holder)?
+                            && self.is_namesake(&class, table, &key, &claim.row, holder)?
                         {
                             matches.columns.extend(&key.columns);
                             matches.namesakes.insert((claim.node, own_key), holder.clone());
@@ -292,9 +292,17 @@ impl Selection<'_, '_> {
         Ok(())
     }
 
-    /// Whether a row with a record's natural key is active and new. A shared unique value is `unique_taken` instead.
-    fn is_namesake(&self, class: &Class, table: &Table, wanted: &Row, holder: &Row) -> Result<bool, PartialError> {
-        let schema = table.schema();
+    /// Whether a row with a record's natural key is active and new. A shared unique value is `unique_taken` instead,
+    /// unless it is the natural key by which an API identifies its records.
+    fn is_namesake(
+        &self,
+        class: &Class,
+        table: &Table,
+        key: &NaturalKey<'_>,
+        wanted: &Row,
+        holder: &Row,
+    ) -> Result<bool, PartialError> {
+        let (schema, is_database) = (table.schema(), self.session.session.is_atomic());
         let is_shared = |ids: &[ColumnId]| wanted.values(ids).is_some() && wanted.differing(holder, ids).is_empty();
         let is_equal =
             |name: &String| schema.column_ignoring_case(name).is_some_and(|it| text(it, wanted) == text(it, holder));
@@ -303,7 +311,12 @@ impl Selection<'_, '_> {
             first.is_some() && rule.range.is_none() && rule.columns.iter().all(is_equal)
         };
         if is_soft_deleted(class.rule.deleted.as_ref(), schema, holder)
-            || table.planned.live.uniques.iter().any(|it| is_shared(&it.columns))
+            || table
+                .planned
+                .live
+                .uniques
+                .iter()
+                .any(|it| is_shared(&it.columns) && (is_database || it.columns != key.columns))
             || class.rule.unique.iter().any(applies)
         {
             return Ok(false);
