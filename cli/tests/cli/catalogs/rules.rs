@@ -8,7 +8,8 @@ const NUMBERS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 F
 
 /// Backs up `tables`, beside the empty tables `markers` by which the product is recognised.
 fn protect(markers: &str, tables: &str) -> Place {
-    let markers: Vec<_> = markers.split(' ').map(|it| format!("CREATE TABLE {it} (id integer PRIMARY KEY);")).collect();
+    let markers: Vec<_> =
+        markers.split_whitespace().map(|it| format!("CREATE TABLE {it} (id integer PRIMARY KEY);")).collect();
     let place = Place::empty();
     run(&place, "init");
     place.source("app", &(markers.concat() + tables));
@@ -83,4 +84,23 @@ fn a_deleted_snipe_it_asset_is_found_with_its_author() {
     change(&place, deletion);
     assert_prints(&run(&place, "search app@latest doomed --deleted"), &["assets:1", "marked as deleted"]);
     assert_prints(&run(&place, "diff app@latest~1..latest --by ann"), &["deleted_at"]);
+}
+
+/// DataHub numbers the next history row by `systemmetadata.version`, so a lower value causes a duplicate key.
+#[test]
+fn a_revert_keeps_the_version_and_history_of_a_datahub_aspect() {
+    let tables = r#"CREATE TABLE metadata_aspect_v2 (urn text NOT NULL, aspect text NOT NULL, version int NOT NULL,
+            metadata text, systemmetadata text, PRIMARY KEY (urn, aspect, version));
+        INSERT INTO metadata_aspect_v2 VALUES ('urn:li:tag:a', 'tagProperties', 0, '{"name":"a"}', '{"version":"1"}')"#;
+    let edit = r#"INSERT INTO metadata_aspect_v2 SELECT urn, aspect, 1, metadata, systemmetadata
+            FROM metadata_aspect_v2;
+        UPDATE metadata_aspect_v2 SET metadata = '{"name":"b"}', systemmetadata = '{"version":"2"}' WHERE version = 0"#;
+    let place = protect("", tables);
+    change(&place, edit);
+    run(&place, "revert app@latest --to app --yes");
+    let sql =
+        "SELECT group_concat(metadata || systemmetadata) FROM (SELECT * FROM metadata_aspect_v2 ORDER BY version)";
+    let database = rusqlite::Connection::open(place.path("app.db")).unwrap();
+    let rows: String = database.query_row(sql, [], |row| row.get(0)).unwrap();
+    assert_eq!(rows, r#"{"name":"a"}{"version":"2"},{"name":"a"}{"version":"1"}"#);
 }
