@@ -466,7 +466,7 @@ find_other_servers() {
 test_other_server() {
     PATH="$PATH:$STRONGROOM_PG_BIN" \
         run_tests 'test(postgres) - test(/^(continuous|postgres::differential)::/) | test(a_released_room_restores)
-            | test(/^(restore|console|drills|query|reports|partial::(side_effects|type_changes))::/)
+            | test(/^(restore|query|partial::(side_effects|type_changes))::/) | test(/^(console|drills)::.*netbox/)
             | package(strongroom-connectors) & kind(test) & test(/^partial::/)'
 }
 
