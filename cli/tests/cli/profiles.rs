@@ -73,6 +73,14 @@ fn finding<'a>(document: &'a Value, subject: &str) -> &'a str {
 }
 
 #[test]
+fn a_profile_without_class_rules_reports_no_unknown_classes() {
+    let place = place();
+    std::fs::write(place.path("bare.toml"), "name = 'bare'\nproduct = 'Book'\n").unwrap();
+    let taken = place.json(&["backup", "book", "--profile", "bare.toml"]);
+    assert!(!taken.to_string().contains("not known to the profile"), "{taken}");
+}
+
+#[test]
 fn a_profile_decides_what_a_snapshot_holds_and_what_a_restore_tells() {
     let place = place();
     let taken = place.json(&["backup", "book", "--profile", "assets.toml"]);

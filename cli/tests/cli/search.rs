@@ -113,6 +113,39 @@ fn deleted_records_are_found_by_any_text_and_namesakes_have_their_parent() {
 }
 
 #[test]
+fn without_a_profile_trashed_purged_and_keyless_records_are_restored() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    place.source(
+        "app",
+        "CREATE TABLE obj (id INTEGER PRIMARY KEY, obj__title TEXT, is_deleted INTEGER, hidden INTEGER);
+         CREATE TABLE tag (word TEXT);
+         INSERT INTO obj VALUES (1, 'pc-a', 0, 0), (2, 'pc-b', 0, 0), (3, 'pc-c', 0, 0), (4, 'pc-d', 1, 0);
+         INSERT INTO tag VALUES ('prod'), ('test');",
+    );
+    let first = place.json(&["backup", "app"])["snapshot"].take();
+    for change in [
+        "UPDATE obj SET is_deleted = id <> 3, hidden = id = 3; DELETE FROM tag WHERE word = 'prod'",
+        "DELETE FROM obj WHERE id = 2",
+    ] {
+        place.change("app.db", change);
+        place.run(&["backup", "app"]).done();
+    }
+    let found = place.json(&["search", "app", "pc-", "--deleted"])["matches"].take();
+    assert_eq!(column(&found, "name"), ["pc-b", "pc-a"]);
+    assert_eq!(column(&found, "deletion"), ["removed", "soft_deleted"]);
+    assert_eq!(column(&found, "snapshot"), [first.as_str().unwrap(); 2]);
+    assert_eq!(place.json(&["search", "app", "pc-a"])["total"], 1);
+    for text in ["pc-a", "pc-b", "prod"] {
+        let found = place.run(&["search", "app", text, "--deleted"]).done().out;
+        let (_, command) = found.split_once("To restore the first: strongroom ").expect(&found);
+        place.run(&command.split_whitespace().chain(["--yes"]).collect::<Vec<_>>()).done();
+    }
+    assert_eq!(place.json(&["backup", "app"])["records"], 6);
+    place.run(&["search", "app", "pc-", "--deleted"]).ended_with(1);
+}
+
+#[test]
 fn selectors_take_columns_and_names_and_a_key_wins() {
     let (place, _) = room();
     for (selector, keys) in [

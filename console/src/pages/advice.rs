@@ -20,7 +20,7 @@ const PHRASES: [(&str, &str); 20] = [
         "with `strongroom search SNAPSHOT TEXT`; add --deleted to find the last snapshot that had it",
         "under “Find records”, which includes deleted records",
     ),
-    ("`strongroom diff --only changed --records`", "“Compare snapshots”"),
+    ("a diff of the snapshots", "“Compare snapshots”"),
     ("Name it with --class", "Tick it"),
     ("with --class, --field or --where", "with the filters"),
     ("--on-conflict overwrite", "the option “Overwrite the later edits”"),

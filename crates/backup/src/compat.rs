@@ -1,5 +1,7 @@
 //! The paths and functions of earlier releases. The product does not use them.
 
+mod comparison;
+
 pub use crate::capture::{checkpoint, drift, inspection, repository, scan, source_test, summary, upload};
 pub use crate::repair::partial;
 pub use crate::snapshot::{

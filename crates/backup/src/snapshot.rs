@@ -19,6 +19,8 @@ pub(crate) mod naming;
 pub mod view;
 pub(crate) mod values;
 pub(crate) mod field;
+#[doc(hidden)]
+pub mod soft_deletion;
 pub mod names;
 pub mod secrets;
 pub mod identity;

@@ -94,7 +94,9 @@ pub(super) fn apply_to_findings(profile: &AppliedProfile, classes: &[SourceClass
             && profile.profile().facts(name).role.is_left_out()
     };
     facts.findings.retain(|it| Caveat::of(&it.message) != Some(Caveat::NotConfirmed) || !is_left_out(&it.subject));
-    facts.findings.extend(profile.findings().iter().cloned());
+    // The finding about the profile itself lists the unknown classes. Without class rules, that is all of them.
+    let (has_classes, own) = (!profile.profile().classes.is_empty(), format!("profile {}", profile.profile().name));
+    facts.findings.extend(profile.findings().iter().filter(|it| has_classes || it.subject != own).cloned());
 }
 
 /// Skips classes for which there is a reason, and which are not skipped for another.

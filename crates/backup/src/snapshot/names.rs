@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use serde_json::Value;
 use strongroom_connector::value_text::cell_value;
 use strongroom_core::codec::Malformed;
-use strongroom_core::profile::{ClassFacts, Profile, RecordRule, Role, SoftDeletion};
+use strongroom_core::profile::{ClassFacts, Profile, RecordRule, Role, SoftDeletion, unqualified};
 use strongroom_core::record::{Cell, CellKind, Cells, ClassSchema, Codec, Column, DynamicValue, KeySpec};
 
 use crate::snapshot::field::Field;
@@ -242,7 +242,11 @@ pub fn is_text(column: &Column) -> bool {
 
 /// The order of a name-like column, or of a key that is text.
 fn name_likeness(schema: &ClassSchema, column: &Column) -> Option<usize> {
-    let plain = column.name.to_ascii_lowercase().replace('_', "");
+    let normalised = |name: &str| name.to_ascii_lowercase().replace('_', "");
+    let (table, full) = (normalised(unqualified(&schema.name)), normalised(&column.name));
+    // In the table `book`, `book_title` counts as `title`, unless there is a `book_name`.
+    let has_name = || schema.columns.iter().any(|it| normalised(&it.name).strip_prefix(&table) == Some("name"));
+    let plain = full.strip_prefix(&table).filter(|it| matches!(*it, "title" | "label") && !has_name()).unwrap_or(&full);
     let is_key = matches!(&schema.key, KeySpec::Columns(key) if key.contains(&column.id));
     let other = || (plain.ends_with("name") || is_key).then_some(NAME_LIKE.len() + usize::from(is_key));
     NAME_LIKE.iter().position(|known| *known == plain).or_else(other).filter(|_| is_text(column))

@@ -4,11 +4,13 @@
 //! that have a deletion flag, and what differs between neighbouring snapshots.
 
 mod deleted;
+mod keyless;
 mod last_active;
 mod matcher;
 mod parents;
 mod ranking;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -103,6 +105,9 @@ pub struct Match {
     class_records: u64,
     #[serde(skip)]
     upload: Option<UploadRoute>,
+    /// Set for the best match, if it is a removed row without a key.
+    #[serde(skip)]
+    event: Option<keyless::DeletionEvent>,
     /// Its canonical bytes.
     #[serde(skip)]
     record: Vec<u8>,
@@ -195,7 +200,7 @@ impl Deletion {
 }
 
 impl Match {
-    /// The shell command that restores the whole object; `None` without a key, or a snapshot in which it is active.
+    /// The shell command that restores the whole object; `None` if nothing selects it, or it was never active.
     pub fn restore_command(&self, target: &str) -> Option<String> {
         self.command_with(&text::quoted(target))
     }
@@ -203,6 +208,11 @@ impl Match {
     /// The same, given the shell words that follow `--to`.
     #[doc(hidden)]
     pub fn command_with(&self, target: &str) -> Option<String> {
+        if let Some(event) = self.event.as_ref().filter(|_| self.upload.is_none()) {
+            let (earlier, later) = (text::short(self.snapshot), text::short(event.later));
+            let selector = text::quoted(&event.selector);
+            return Some(format!("strongroom revert {earlier}..{later} --event {selector} --to {target}"));
+        }
         let selector = self.selector.as_ref().filter(|_| self.active)?;
         if let Some(route) = self.upload {
             let template = if self.deletion == Some(Deletion::Removed) { "create" } else { "update" };
@@ -269,6 +279,8 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
     }
     if !request.deleted {
         name_owners(&view, &mut matches).attempt(|| "can't find the entities of the matches")?;
+    } else if let Some(first) = matches.first_mut().filter(|it| it.active && it.selector.is_none()) {
+        first.event = keyless::event_of(first, &reader, &selected, &open, &progress)?;
     }
     Ok(SearchDocument {
         snapshot: head.snapshot,
@@ -288,6 +300,12 @@ pub fn search_with_deleted(client: &Client, request: &SearchRequest<'_>) -> Resu
     let mut found = search(client, &SearchRequest { deleted: false, ..*request })?;
     let snapshot = found.snapshot.to_string();
     let deleted = search(client, &SearchRequest { snapshot: &snapshot, deleted: true, ..*request })?;
+    // The first search takes a record with an inferred deletion flag for active.
+    let marked = deleted.matches.iter().filter(|it| it.deletion == Some(Deletion::SoftDeleted));
+    let marked: HashSet<&String> = marked.filter_map(|it| it.selector.as_ref()).collect();
+    let listed = found.matches.len();
+    found.matches.retain(|it| it.deletion.is_some() || it.selector.as_ref().is_none_or(|own| !marked.contains(own)));
+    found.total -= (listed - found.matches.len()) as u64;
     found.deleted = found.total == 0 && deleted.total > 0;
     found.total += deleted.total;
     found.matches.extend(deleted.matches);

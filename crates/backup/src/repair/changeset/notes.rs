@@ -22,7 +22,7 @@ impl Note {
                 Severity::Warning,
                 "reused keys",
                 "these records were renamed, or deleted and replaced under the same key; \
-                 `strongroom diff --only changed --records` shows them",
+                 a diff of the snapshots lists them as changed",
             ),
             Self::Related => (Severity::Info, "related records", "included, because they belong to selected changes"),
             Self::Neighbour => (Severity::Warning, "related records", "missing too, and not selected"),

@@ -218,7 +218,7 @@ where
             self.report(
                 Severity::Warning,
                 "filter",
-                "no change in the range matches; `strongroom diff` shows them all",
+                "no change in the range matches; a diff of the snapshots shows them all",
             );
         } else if authors.len() > 1 && !self.filter.names_authors() {
             let message =
@@ -263,7 +263,7 @@ where
             class.filter.take_if(|_| skips_history && !matches!(class.role, Role::Curated | Role::Discovered));
             if incomparable.iter().any(|it| it == name) {
                 if class.filter.is_some() {
-                    self.report(Severity::Incomplete, name, "it can't be compared; `strongroom diff` shows why");
+                    self.report(Severity::Incomplete, name, "it can't be compared; a diff of the snapshots shows why");
                 }
                 continue;
             }

@@ -15,7 +15,8 @@ use crate::snapshot::field::Field;
 use crate::snapshot::identity::Identity;
 use crate::snapshot::naming::{is_stamp_name, words};
 use crate::snapshot::progress::Progress;
-use crate::snapshot::values::{text, truth};
+use crate::snapshot::soft_deletion::mark_set_by;
+use crate::snapshot::values::text;
 use crate::snapshot::view::{ObjectStore, SnapshotView, ViewError, not_compared, parse_key};
 
 /// A sample of a class consists of so many evenly spaced runs of so many records.
@@ -214,16 +215,9 @@ impl Change {
     }
 
     fn is_hidden(&self) -> bool {
-        const DELETED: [&str; 5] = ["deleted", "removed", "trashed", "archived", "hidden"];
         let rules = &self.class.rules;
-        let sets_flag = |field: &String| {
-            let values = self.values(field);
-            let is_flag = has_word(field, &DELETED);
-            let is_set = |it: &str| if is_flag { truth(it) != Some(false) } else { it.eq_ignore_ascii_case("deleted") };
-            values.map(|it| it.as_deref().is_some_and(is_set)) == [false, true]
-        };
         rules.is_active(self.delta.before.as_ref()) && !rules.is_active(self.delta.after.as_ref())
-            || self.fields.iter().any(sets_flag)
+            || self.fields.iter().any(|field| mark_set_by(field, self.values(field)).is_some())
     }
 
     /// Whether a field holds what people type, as opposed to a state that an application may set.

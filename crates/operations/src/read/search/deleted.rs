@@ -86,6 +86,9 @@ impl<'a, 'v> DeletedSearch<'a, 'v> {
             let (next, mut groups, mut outcome) = (named(&next, name), Best::new(0), Ok(()));
             let mut flags = BTreeMap::new();
             let mut examine = |old: &[u8], new: Option<&[u8]>| {
+                if new.is_some_and(|new| it.gains_flag(old, new)) {
+                    return self.add_flagged(&it, old);
+                }
                 let found = if is_gone(&it, next, old, new)? { it.matching_deleted(old) } else { it.matching(old) }?;
                 let Some(found) = found else {
                     if new.is_none() {
@@ -118,6 +121,20 @@ impl<'a, 'v> DeletedSearch<'a, 'v> {
         Ok(())
     }
 
+    /// Adds the last version of a record before it gained an inferred deletion flag. If the record was purged with
+    /// that flag, this version replaces the purged one.
+    fn add_flagged(&mut self, class: &ClassMatcher<'_>, record: &[u8]) -> Result<(), ViewError> {
+        let Some(found) = class.matching_deleted(record)?.filter(|it| it.group.is_none()) else { return Ok(()) };
+        if let Some(later) = self.best.oldest_with_key(&found)
+            && class.gains_flag(record, &later.record)
+        {
+            self.seen.insert((found.class.clone(), found.selector.clone(), found.value.clone()));
+            *later = Match { deletion: later.deletion, ..found };
+            return Ok(());
+        }
+        self.add_unless_back(found, Deletion::SoftDeleted)
+    }
+
     /// Adds a record with its state in the selected snapshot, unless that has it again.
     fn add_unless_back(&mut self, found: Match, event: Deletion) -> Result<(), ViewError> {
         let mut deletion = Deletion::Removed;
@@ -130,7 +147,7 @@ impl<'a, 'v> DeletedSearch<'a, 'v> {
             let is_by_key = found.order.basis == Basis::Key;
             deletion = match (class.likeness(&found.record, &now), event) {
                 (Likeness::Different, _) => Deletion::KeyReused,
-                (_, Deletion::SoftDeleted) if class.is_marked(&now)? => event,
+                (_, Deletion::SoftDeleted) if class.is_marked(&now)? || class.gains_flag(&found.record, &now) => event,
                 (Likeness::Same, _) | (_, Deletion::SoftDeleted) => return Ok(()),
                 _ if has_value && !is_by_key => return Ok(()),
                 (_, Deletion::RenamedOrKeyReused) => event,

@@ -8,6 +8,7 @@ use strongroom_backup::snapshot::identity::{Identity, Likeness};
 use strongroom_backup::snapshot::masking::rules_of;
 use strongroom_backup::snapshot::names::{NameColumns, Needle, Rank, column_text, is_log, is_soft_deleted};
 use strongroom_backup::snapshot::profile::current_profile_of;
+use strongroom_backup::snapshot::soft_deletion::is_deleted_between;
 use strongroom_backup::snapshot::view::{ClassView, FieldValue, Fields, SnapshotView, ViewError, key_text};
 use strongroom_core::manifest::ManifestHead;
 use strongroom_core::profile::{Profile, RecordRule, Role, SoftDeletion, Tier};
@@ -90,6 +91,7 @@ impl<'a> Query<'a> {
                 let qualifiers = self.text.contains('.').then(|| Qualifiers::read(view, &class, &rule));
                 classes.push(ClassMatcher {
                     class,
+                    infers_flag: !facts.is_known && rule.deleted.is_none(),
                     flag: rule.deleted,
                     query: self,
                     view,
@@ -113,6 +115,8 @@ impl<'a> Query<'a> {
 /// A search in one class of one snapshot.
 pub(super) struct ClassMatcher<'v> {
     pub(super) class: ClassView<'v, DepotStore>,
+    /// Whether no profile describes the class or its deletion flag.
+    infers_flag: bool,
     pub(super) flag: Option<SoftDeletion>,
     query: &'v Query<'v>,
     view: &'v SnapshotView<'v, DepotStore>,
@@ -228,6 +232,7 @@ impl ClassMatcher<'_> {
             references: Vec::new(),
             class_records: if basis == Basis::Text { self.class.entry().records } else { 0 },
             upload: None,
+            event: None,
             record: record.to_vec(),
             entity: entity.map(|entity| entity.label),
             class,
@@ -321,6 +326,13 @@ impl ClassMatcher<'_> {
     /// Whether a record has the deletion flag.
     pub(super) fn is_marked(&self, record: &[u8]) -> Result<bool, ViewError> {
         self.flag.as_ref().map_or(Ok(false), |flag| is_soft_deleted(flag, &self.class, record))
+    }
+
+    /// Whether a later version of the same record has gained a deletion flag that no profile describes.
+    pub(super) fn gains_flag(&self, before: &[u8], after: &[u8]) -> bool {
+        self.infers_flag
+            && is_deleted_between(self.class.schema(), before, after)
+            && self.likeness(before, after) != Likeness::Different
     }
 
     /// Whether two versions under one key are the same record.

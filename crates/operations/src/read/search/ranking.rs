@@ -39,6 +39,11 @@ impl Best {
         self.total = self.total.saturating_sub(1);
     }
 
+    /// The match with the same key that was active the longest ago, if one is among the best.
+    pub(super) fn oldest_with_key(&mut self, found: &Match) -> Option<&mut Match> {
+        self.matches.iter_mut().filter(|it| it.class == found.class && it.key == found.key).min_by_key(|it| it.sequence)
+    }
+
     /// The order that a further match of the same snapshot must beat to be among the best.
     pub(super) const fn cutoff(&self) -> Option<Order> {
         self.cutoff
