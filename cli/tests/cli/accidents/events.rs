@@ -45,7 +45,8 @@ fn after(changes: &[&str]) -> Place {
 
 fn rows(database: &rusqlite::Connection) -> std::collections::BTreeSet<String> {
     let mut all = std::collections::BTreeSet::new();
-    for table in ["subnets", "addresses", "locks", "actions", "conditions", "maps", "ids", "sweeper"] {
+    let mut tables = database.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").unwrap();
+    for table in tables.query_map([], |row| row.get::<_, String>(0)).unwrap().map(Result::unwrap) {
         let mut statement = database.prepare(&format!("SELECT * FROM {table}")).unwrap();
         all.extend(statement.query_map([], |row| Ok(format!("{table} {row:?}"))).unwrap().map(Result::unwrap));
     }
@@ -201,4 +202,105 @@ fn inferred_references_are_printed_as_a_profile_that_works() {
     place.change("app.db", "DELETE FROM subnets WHERE id = 13");
     place.run(&["backup", "app"]).done();
     assert!(place.run(&["verify", "app@latest"]).out.contains("subnetId"));
+}
+
+fn undelete(place: &Place, text: &str) -> String {
+    follow(place, &place.run(&["search", "app", text, "--deleted"]).done().out, "To restore the first")
+}
+
+fn back_up(place: &Place, change: &str) {
+    place.change("app.db", change);
+    place.run(&["backup", "app"]).done();
+}
+
+#[test]
+fn parts_that_were_purged_later_come_back_but_other_later_deletions_do_not() {
+    let work = "DELETE FROM addresses WHERE id = 11; DELETE FROM locks WHERE id = 2";
+    for is_revert in [false, true] {
+        let place = after(&["DELETE FROM subnets WHERE id = 11; DELETE FROM addresses WHERE subnetId = 11"]);
+        back_up(&place, &format!("DELETE FROM locks; {work}"));
+        if is_revert {
+            follow(&place, &place.run(&["status"]).out, "To revert it");
+        } else {
+            undelete(&place, "Office");
+        }
+        assert_has_only(&place, &[work]);
+    }
+}
+
+#[test]
+fn a_parent_that_was_deleted_later_comes_back_and_restored_records_are_not_listed() {
+    let place = after(&["DELETE FROM addresses WHERE id IN (173, 176)"]);
+    let work = "UPDATE addresses SET subnetId = 12 WHERE subnetId = 13 AND id NOT IN (173, 176)";
+    back_up(&place, &format!("{work}; DELETE FROM subnets WHERE id = 13"));
+    assert!(undelete(&place, "host-173").contains("addresses: 1 deleted"));
+    place.run(&["backup", "app"]).done();
+    assert!(!undelete(&place, "host-176").contains("addresses: 1 deleted"));
+    assert_has_only(&place, &[work]);
+}
+
+/// Checks that a repair leaves the work on some further tables. Without a text to search for, the accident is suspect.
+#[track_caller]
+fn assert_repairs(tables: &str, work: &str, accident: &str, text: Option<&str>) {
+    let place = after(&[tables]);
+    back_up(&place, &format!("{work}; {accident}"));
+    match text {
+        Some(text) => undelete(&place, text),
+        None => revert(&place, &["--suspect"]).done().out,
+    };
+    assert_has_only(&place, &[tables, work]);
+}
+
+#[test]
+fn edits_of_a_parent_or_a_referrer_need_evidence_of_the_same_cause() {
+    let tables =
+        "ALTER TABLE subnets ADD status TEXT; CREATE TABLE probe (id INTEGER PRIMARY KEY, address_id INT, level INT);
+        INSERT INTO probe SELECT id, id, 1 FROM addresses WHERE id <= 10";
+    let work = "UPDATE subnets SET status = 'planned' WHERE id = 13; UPDATE probe SET level = 2 WHERE id = 3";
+    assert_repairs(tables, work, "DELETE FROM addresses WHERE id = 173", Some("host-173"));
+    assert_repairs(tables, work, "DELETE FROM addresses WHERE id <= 60", None);
+}
+
+#[test]
+fn work_that_differs_from_a_flood_or_a_bulk_edit_is_kept() {
+    let tables = "CREATE TABLE mark (address_id INT, word TEXT)";
+    let flood =
+        "INSERT INTO addresses SELECT id + 200, subnetId, hostname, '', owner, 1 FROM addresses WHERE id <= 170;
+        INSERT INTO mark SELECT id, 'import' FROM addresses WHERE id > 200";
+    assert_repairs(tables, "INSERT INTO addresses VALUES (181, 12, 'new', '', 'ops', 2)", flood, None);
+    assert_repairs(tables, "UPDATE addresses SET ports = 99 WHERE id <= 9", "UPDATE addresses SET owner = ''", None);
+}
+
+#[test]
+fn references_are_inferred_in_other_languages_and_to_ids_in_documents() {
+    let tables = r#"CREATE TABLE geraet (nr INTEGER PRIMARY KEY, name TEXT, json TEXT);
+        CREATE TABLE anschluss (id INTEGER PRIMARY KEY, geraet_nr INT); CREATE TABLE kante (ziel TEXT);
+        CREATE TABLE anhang (id INTEGER PRIMARY KEY, objekt_art TEXT, objekt_nr INT);
+        INSERT INTO geraet VALUES (1, 'eins', '{}'), (2, 'zwei', '{"id":"0b6f7c1e-5d1a-4c57-9a55-1f0c2d3e4a02"}');
+        INSERT INTO anschluss VALUES (7, 1), (8, 2); INSERT INTO kante SELECT json ->> 'id' FROM geraet WHERE nr = 2;
+        INSERT INTO anhang VALUES (4, 'geraet', 2), (5, 'actions', 2), (6, 'actions', 2)"#;
+    let deletion = "DELETE FROM geraet WHERE nr = 2; DELETE FROM anschluss WHERE id = 8; DELETE FROM kante;
+        DELETE FROM anhang WHERE id = 4";
+    assert_repairs(tables, "DELETE FROM anhang WHERE id = 5", deletion, Some("zwei"));
+}
+
+#[test]
+fn a_list_that_gained_an_item_and_an_order_of_unknown_type_are_reported() {
+    let edit = "UPDATE maps SET layout = replace(layout, '11},', '13},'); INSERT INTO sweeper VALUES (1, 'traces', 11)";
+    let place = after(&["DELETE FROM subnets WHERE id = 11", edit]);
+    let said = undelete(&place, "Office");
+    assert!(said.contains("warning: maps: layout.nodes changed in 1") && said.contains("sweeper:1"), "{said}");
+    assert_has_only(&place, &[edit]);
+}
+
+#[test]
+fn kept_rules_apply_to_an_earlier_accident_and_an_overwritten_namesake_names_its_orphans() {
+    let place = after(&["CREATE TABLE probe (id INTEGER PRIMARY KEY, address_id INT)"]);
+    back_up(&place, "DELETE FROM subnets WHERE id = 13; DELETE FROM addresses WHERE id = 173");
+    std::fs::write(place.path("own.toml"), place.run(&["profile", "show", "app"]).done().out).unwrap();
+    place.run(&["source", "set", "app", "--profile", "own.toml"]).done();
+    back_up(&place, "INSERT INTO addresses VALUES (181, 12, 'host-173', '', '', 1); INSERT INTO probe VALUES (9, 181)");
+    let command = "restore app@latest~2 --record addresses:173 --with-owned --with-references --on-conflict overwrite";
+    let said = place.run(&command.split(' ').chain(["--to", "app", "--yes"]).collect::<Vec<_>>()).done().out;
+    assert!(said.contains("subnets:13") && said.contains("probe: address_id seems to refer"), "{said}");
 }

@@ -10,6 +10,7 @@
 //! Each module imports only those that are listed before it. `docs/design/events.md` explains the rules.
 
 mod interval;
+mod sequel;
 mod tokens;
 mod class_names;
 mod inference;
@@ -24,6 +25,7 @@ mod remainder;
 mod rules;
 
 pub use choice::{Choice, Group, Suspicion, Symptom};
+pub(crate) use class_names::is_named_after;
 pub use grouping::{Event, Events};
 pub use interval::{Change, ChangeId, Fate};
 pub use remainder::Remainder;

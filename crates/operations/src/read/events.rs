@@ -77,13 +77,35 @@ impl EventRequest<'_> {
 /// The events between two snapshots or points. No secret column names a record in them.
 pub(crate) fn between(
     reader: &SnapshotReader,
-    [before, after]: [&OpenSnapshot; 2],
+    ends: [&OpenSnapshot; 2],
     progress: &Progress,
 ) -> Result<Events, Failure> {
-    let view = before.view()?;
+    compute(reader, ends, None, progress)
+}
+
+/// The same, with what has been deleted since. A newest snapshot that can't be read must not prevent a repair.
+pub(crate) fn for_repair(
+    reader: &SnapshotReader,
+    ends @ [_, after]: [&OpenSnapshot; 2],
+    progress: &Progress,
+) -> Result<Events, Failure> {
+    let (manifests, head) = (reader.manifests(), after.manifest.head());
+    let newest = manifests.newest(head.source).ok().flatten().filter(|it| it.head().sequence > head.sequence);
+    let newest = newest.and_then(|it| reader.decryptor().snapshot(manifests, it).ok());
+    let events = newest.and_then(|it| compute(reader, ends, Some(&it), progress).ok());
+    events.map_or_else(|| between(reader, ends, progress), Ok)
+}
+
+fn compute(
+    reader: &SnapshotReader,
+    [before, after]: [&OpenSnapshot; 2],
+    newest: Option<&OpenSnapshot>,
+    progress: &Progress,
+) -> Result<Events, Failure> {
+    let (view, newest) = (before.view()?, newest.map(OpenSnapshot::view).transpose()?);
     let profile = current_profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
     let profile = secret_columns::of(reader, before)?.extend(profile);
-    Events::between(&view, &after.view()?, profile.as_ref(), progress)
+    Events::between(&view, &after.view()?, newest.as_ref(), profile.as_ref(), progress)
         .map_err(|error| Failure::because(error.code(), "can't collect the changes", error))
 }
 

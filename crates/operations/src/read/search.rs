@@ -300,11 +300,11 @@ pub fn search_with_deleted(client: &Client, request: &SearchRequest<'_>) -> Resu
     let mut found = search(client, &SearchRequest { deleted: false, ..*request })?;
     let snapshot = found.snapshot.to_string();
     let deleted = search(client, &SearchRequest { snapshot: &snapshot, deleted: true, ..*request })?;
-    // The first search takes a record with an inferred deletion flag for active.
+    // Both searches find a record that is marked as deleted.
     let marked = deleted.matches.iter().filter(|it| it.deletion == Some(Deletion::SoftDeleted));
     let marked: HashSet<&String> = marked.filter_map(|it| it.selector.as_ref()).collect();
     let listed = found.matches.len();
-    found.matches.retain(|it| it.deletion.is_some() || it.selector.as_ref().is_none_or(|own| !marked.contains(own)));
+    found.matches.retain(|it| it.selector.as_ref().is_none_or(|own| !marked.contains(own)));
     found.total -= (listed - found.matches.len()) as u64;
     found.deleted = found.total == 0 && deleted.total > 0;
     found.total += deleted.total;

@@ -52,7 +52,7 @@ impl Aftermath {
             let command = format!("strongroom revert {range} --to {}", to.shell_word(client));
             let is_unseen = !asked.records.is_empty() && versions(snapshot, asked)? == versions(&end, asked)?;
             Ok(Self {
-                events: Some((events::between(reader, [snapshot, &end], &progress)?, command)),
+                events: Some((events::for_repair(reader, [snapshot, &end], &progress)?, command)),
                 finding: unseen.filter(|_| is_unseen),
             })
         };

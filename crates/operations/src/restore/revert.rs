@@ -274,12 +274,16 @@ fn run(
     other.heed(Arc::clone(&progress));
     let watch = client.track(Operation::Query, "comparing the snapshots".to_owned(), &progress);
     let ends = if reapply { [&other, &run.snapshot] } else { [&run.snapshot, &other] };
-    let events = events::between(reader, ends, &progress)?;
+    let is_repair = !reapply && transaction.is_none();
+    let events = if is_repair { events::for_repair } else { events::between }(reader, ends, &progress)?;
     let (filter, choice, selected) = resolve(client, reader, ends, &events, request, scope)?;
     let collector = Collector::new(&view, profile, &filter, purpose).map(|it| it.with_key_changes(key_changes));
     let mut changes = collect_between(reader, ends, collector, &filter, &progress)?;
     if !reapply {
         events.spare_bookkeeping(&mut changes);
+    }
+    if choice.is_some() {
+        events.add_purged_parts(&mut changes);
     }
     let remainder = events.left_by(&changes, choice.as_ref(), &range.command(request.range, &to.shell_word(client)));
     drop((watch, other, events, choice));

@@ -32,7 +32,7 @@ pub(super) fn revise(
     if suspicions.is_empty() {
         return Ok(());
     }
-    let events = Events::between(old, new, profile, &Progress::default())?;
+    let events = Events::between(old, new, None, profile, &Progress::default())?;
     let choice = events.suspect(&suspicions);
     for at in choice.unfounded.iter().rev().filter_map(|it| positions.get(*it)) {
         if anomalies.get(*at).is_some_and(|it| !is_explicit(&it.class)) {

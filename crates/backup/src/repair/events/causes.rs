@@ -1,14 +1,16 @@
 //! Decides which links join two changes of one cause.
 //!
-//! A link to a record that was deleted or created always does. A link to an edited record may be chance: after a bulk edit
+//! A link to a record that was deleted or created usually does. A link to an edited record may be chance: after a bulk edit
 //! of all devices, any work on any interface has one. A side effect is regular, and other people's work is sporadic.
 
 use std::collections::{HashMap, HashSet};
 
 use super::class_names::is_id_name;
-use super::interval::{Change, ChangeId, Fate, Interval, Snapshot};
+use super::interval::{Change, ChangeId, Fate, Interval, Snapshot, is_count_name};
 use super::links::{Basis, Link};
+use super::tokens::tokens;
 use crate::snapshot::identity::Likeness;
+use crate::snapshot::values::text;
 use crate::snapshot::view::ViewError;
 
 /// From so many edits of one field on, chance can be told from a pattern.
@@ -21,17 +23,36 @@ pub(super) fn select(interval: &Interval, snapshot: &dyn Snapshot, links: &[Link
         match verdict(interval, link) {
             Some(true) => kept.push(link.clone()),
             Some(false) => {}
-            None => doubtful.entry((link.kind(interval), interval[link.child].fate)).or_default().push(link),
+            None => {
+                let kind = (link.kind(interval), interval[link.child].fate, outlives(interval, link));
+                doubtful.entry(kind).or_default().push(link);
+            }
         }
     }
     let edits = count_edits(interval, interval.ids());
-    for group in doubtful.values() {
-        let parents: HashSet<ChangeId> = group.iter().map(|it| it.parent).collect();
+    for ((_, fate, outlives), group) in &doubtful {
+        let Some(first) = group.first() else { continue };
+        if *outlives {
+            // An application treats most holders of a deleted key alike.
+            let is_deleted = |it: &Change| it.fate <= Fate::Hidden && !it.is_later();
+            if Bystanders::read(interval, snapshot, first)?.of_all(&is_deleted) < group.len() as u64 {
+                kept.extend(group.iter().copied().cloned());
+            }
+            continue;
+        }
+        let mut parents: HashMap<ChangeId, u64> = HashMap::new();
+        for link in group {
+            *parents.entry(link.parent).or_default() += 1;
+        }
         if parents.len() * 4 < count_parents(interval, group) {
             continue;
         }
-        let (linked, is_total) =
-            (count_edits(interval, parents.into_iter()), have_most_changed(interval, snapshot, group)?);
+        let (linked, bystanders) =
+            (count_edits(interval, parents.keys().copied()), Bystanders::read(interval, snapshot, first)?);
+        let is_total = group.len() > 2
+            && *fate != Fate::Added
+            && holds_key(interval, first)
+            && bystanders.of_all(&|it| !it.is_later()) < group.len() as u64;
         for link in group {
             let (child, parent) = (&interval[link.child], &interval[link.parent]);
             let is_plausible = !child.is_manual() && !parent.is_manual() && is_same_record(parent);
@@ -39,7 +60,9 @@ pub(super) fn select(interval: &Interval, snapshot: &dyn Snapshot, links: &[Link
                 let [all, linked] =
                     [&edits, &linked].map(|it| it.get(&(parent.class.name(), field.as_str())).map_or(0, |it| *it));
                 if all < BULK_MIN {
-                    is_plausible && parent.fields.len() < BULK_MIN
+                    is_plausible
+                        && parent.fields.len() < BULK_MIN
+                        && bystanders.can_affect(link, parents.get(&link.parent).map_or(0, |it| *it))
                 } else {
                     is_total || linked * 2 >= all
                 }
@@ -54,6 +77,21 @@ pub(super) fn select(interval: &Interval, snapshot: &dyn Snapshot, links: &[Link
     Ok(kept)
 }
 
+/// Whether a record still held the key of a deleted one at the end of the interval.
+fn outlives(interval: &Interval, link: &Link) -> bool {
+    let child = &interval[link.child];
+    interval[link.parent].fate <= Fate::Hidden
+        && link.basis != Basis::Peer
+        && (child.is_later() || child.fate == Fate::Edited && link.held == [true, true])
+}
+
+/// Whether a link's column holds an identifier of the parent, and nothing else.
+fn holds_key(interval: &Interval, link: &Link) -> bool {
+    let child = &interval[link.child];
+    let key = link.columns.last().and_then(|id| text(child.schema().column(*id)?, &child.row));
+    key.is_some_and(|key| interval[link.parent].identifiers().any(|it| it == key))
+}
+
 /// Whether a link connects, if its two changes suffice to decide that.
 fn verdict(interval: &Interval, link: &Link) -> Option<bool> {
     let (child, parent) = (&interval[link.child], &interval[link.parent]);
@@ -61,8 +99,15 @@ fn verdict(interval: &Interval, link: &Link) -> Option<bool> {
     if child.fate == Fate::Touched || parent.fate == Fate::Touched {
         return Some(false);
     }
+    if child.is_later() && !parent.is_later() {
+        let may_be_purged = parent.fate == Fate::Removed && outlives(interval, link) && !link.is_embedded;
+        return (!may_be_purged || interval.undone.contains(&link.parent)).then_some(false);
+    }
     if child.bookkeeping.is_some() || parent.bookkeeping.is_some() {
         return Some(has_come_or_gone);
+    }
+    if outlives(interval, link) {
+        return have_same_author(child, parent).or_else(|| child.is_manual().then_some(false));
     }
     if has_come_or_gone && (link.basis != Basis::Peer || child.fate == parent.fate) {
         return Some(link.held != [true, true] || !child.is_manual());
@@ -117,22 +162,57 @@ pub(super) fn count_edits(interval: &Interval, ids: impl Iterator<Item = ChangeI
 /// The number of parents, edited or not, of all the changes that are like a group's children.
 fn count_parents(interval: &Interval, group: &[&Link]) -> usize {
     let Some((link, example)) = group.first().map(|it| (it, &interval[it.child])) else { return 0 };
-    let is_alike = |it: &&Change| it.fate == example.fate && it.class.name() == example.class.name();
+    let is_alike = |it: &&Change| it.fate == example.fate && !it.is_later() && it.class.name() == example.class.name();
     let values = interval.ids().map(|id| &interval[id]).filter(is_alike).filter_map(|it| it.row.values(&link.columns));
     values.collect::<HashSet<_>>().len()
 }
 
-/// Whether most records that held the key of any edited parent have changed, and more than two.
-fn have_most_changed(interval: &Interval, snapshot: &dyn Snapshot, group: &[&Link]) -> Result<bool, ViewError> {
-    let Some(link) = group.first().filter(|it| group.len() > 2 && interval[it.child].fate != Fate::Added) else {
-        return Ok(false);
-    };
-    let (child, parent) = (&interval[link.child], &interval[link.parent]);
-    let Some((column, types)) = link.columns.split_last().filter(|_| !link.is_embedded) else { return Ok(false) };
-    let edited = interval.ids().map(|id| &interval[id]).filter(|it| it.class.name() == parent.class.name());
-    let keys: HashSet<String> = edited.map(|it| it.row.key_text(it.schema())).collect();
-    let key = |row| crate::snapshot::values::text(child.schema().column(*column)?, row).filter(|it| keys.contains(it));
-    let rows = interval.unchanged(&child.class, snapshot)?;
-    let holders = rows.iter().filter(|row| key(row).is_some() && row.values(types) == child.row.values(types)).count();
-    Ok(key(&child.row).is_some() && child.class.estimate(holders) < group.len() as u64)
+/// The unchanged records that have a kind of link, counted by the key that they hold.
+struct Bystanders<'a> {
+    interval: &'a Interval,
+    example: &'a Link,
+    counts: HashMap<String, usize>,
+}
+
+impl<'a> Bystanders<'a> {
+    fn read(interval: &'a Interval, snapshot: &dyn Snapshot, example: &'a Link) -> Result<Self, ViewError> {
+        let (child, mut counts) = (&interval[example.child], HashMap::new());
+        if let Some((column, types)) = example.columns.split_last()
+            && let Some(column) = child.schema().column(*column)
+        {
+            let rows = interval.unchanged(&child.class, snapshot)?;
+            let rows = rows.iter().filter(|row| row.values(types) == child.row.values(types));
+            for (_, key) in rows.flat_map(|row| tokens(column, row)) {
+                *counts.entry(key).or_default() += 1;
+            }
+        }
+        Ok(Self { interval, example, counts })
+    }
+
+    /// About how many hold the key of one parent.
+    fn of(&self, parent: &Change) -> u64 {
+        self.interval[self.example.child]
+            .class
+            .estimate(parent.identifiers().filter_map(|it| self.counts.get(&it)).sum())
+    }
+
+    /// The same for all changed parents that meet a condition.
+    fn of_all(&self, is_counted: &dyn Fn(&Change) -> bool) -> u64 {
+        let (all, class) =
+            (self.interval.ids().map(|id| &self.interval[id]), &self.interval[self.example.parent].class);
+        all.filter(|it| it.class.name() == class.name() && is_counted(it)).map(|it| self.of(it)).sum()
+    }
+
+    /// Whether the change of some children can explain a parent's edit. One of forty hosts does not decide a site's status.
+    fn can_affect(&self, link: &Link, changed: u64) -> bool {
+        let (child, parent) = (&self.interval[link.child], &self.interval[link.parent]);
+        // The sample of a large class misses the children of most parents.
+        let average = if child.class.estimate(1) > 1 { child.class.records / parent.class.records.max(1) } else { 0 };
+        let others = self.of(parent).max(average.saturating_sub(changed));
+        let is_count = |field: &String| {
+            let values = parent.values(field);
+            is_count_name(field) || [others, others + changed].iter().all(|it| values.contains(&Some(it.to_string())))
+        };
+        others < changed || child.name().is_none() && others < BULK_MIN as u64 || parent.fields.iter().any(is_count)
+    }
 }

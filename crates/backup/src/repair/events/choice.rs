@@ -6,7 +6,7 @@ use super::causes::count_edits;
 use super::grouping::{Event, Events};
 use super::interval::{Bookkeeping, Change, ChangeId, Fate};
 use super::links::Basis;
-use crate::repair::changeset::{ChangeFilter, ChangeSet, ClassFilter, overlaps};
+use crate::repair::changeset::{ChangeFilter, ChangeSet, ClassChanges, ClassFilter, overlaps};
 use crate::snapshot::row_merge::changed_fields;
 use crate::snapshot::view::RecordChange;
 
@@ -66,6 +66,7 @@ impl Suspicion {
                 && (!matches!(self.symptom, Symptom::Blanked(_)) || matches!(change.values(field), [_, None]))
         };
         change.class.name() == self.class
+            && !change.is_later()
             && self.field().map_or_else(|| self.kinds().contains(&change.delta.kind()), is_edited)
             && self.condition.as_ref().is_none_or(has_value)
             && !change.class.rules.is_history(&change.delta)
@@ -139,7 +140,7 @@ impl Events {
         for (at, (suspicion, mut ids)) in suspicions.iter().zip(counted).enumerate() {
             let had_any = !ids.is_empty();
             ids.retain(|id| match self[*id].bookkeeping {
-                Some(Bookkeeping::Counter) => false,
+                Some(Bookkeeping::Counter | Bookkeeping::Later) => false,
                 Some(Bookkeeping::Log) => suspicion.symptom == Symptom::Removed,
                 Some(Bookkeeping::PossibleLog) => !has_data,
                 Some(Bookkeeping::Profiled) | None => true,
@@ -169,10 +170,18 @@ impl Events {
         choice
     }
 
-    /// The few counted changes that differ from nearly all others in their author, their root or their new value.
+    /// The few counted changes that differ from nearly all others in their author, their root, their new value or the
+    /// parts that they came with.
     fn outliers(&self, suspicion: &Suspicion, ids: &[ChangeId]) -> HashSet<ChangeId> {
         let root = |id: ChangeId| self.event_of(id).map_or(id, |it| it.root);
-        let value = |id: ChangeId| Some(written_text(&self[id], suspicion.field()?));
+        let shape = |id: ChangeId| {
+            let parts = self.children(id).map(|it| &self[it.child]).filter(|it| it.bookkeeping.is_none());
+            Vec::from_iter(parts.map(|it| it.class.name()).collect::<BTreeSet<_>>()).join(" ")
+        };
+        let value = |id: ChangeId| match suspicion.symptom {
+            Symptom::Added => Some(shape(id)),
+            _ => Some(written_text(&self[id], suspicion.field()?)),
+        };
         let cause = |id: ChangeId| {
             let is_plain_edit = suspicion.field().is_some() && self[root(id)].fate > Fate::Hidden;
             Some(if is_plain_edit {
@@ -234,13 +243,19 @@ impl Events {
                 let others = change.class.records.saturating_sub(total);
                 // Routine work edits the other records of the class just as often.
                 let is_frequent = own >= 3 && own * 20 >= total && own * others >= (all - own) * total * 4;
+                // In a minority of the damaged records, a new text or a common edit may well be somebody's work.
+                let is_telling = own * 2 >= total
+                    || change.is_blanked(field)
+                    || !change.is_prose(field) && own * others >= total * 3;
                 let is_alike = |it: &String| {
                     it.rsplit('.').next() == field.rsplit('.').next()
                         || change.is_blanked(it) && change.is_blanked(field)
                 };
                 by_same_user(change, fields, field).unwrap_or_else(|| {
                     let is_state = change.fate == Fate::Hidden || !change.is_prose(field);
-                    is_frequent || is_state && (own * 2 >= total || fields.is_empty()) || fields.iter().any(is_alike)
+                    is_frequent && is_telling
+                        || is_state && (own * 2 >= total || fields.is_empty())
+                        || fields.iter().any(is_alike)
                 })
             };
             let further: Vec<String> = change.fields.iter().filter(is_written_too).cloned().collect();
@@ -256,7 +271,10 @@ impl Events {
         let (mut filter, mut classes) = (ChangeFilter::default(), BTreeMap::<String, ClassFilter>::new());
         let (mut changes, mut pending) = (choice.changes.clone(), choice.changes.keys().copied().collect::<Vec<_>>());
         while let Some(id) = pending.pop() {
-            let lost = self.children(id).map(|it| it.child).filter(|it| self.is_lost_history(*it, id));
+            let lost = self
+                .children(id)
+                .map(|it| it.child)
+                .filter(|it| self.is_lost_history(*it, id) && !self[*it].is_later());
             pending.extend(lost.filter(|it| changes.insert(*it, Vec::new()).is_none()));
         }
         for (id, fields) in changes {
@@ -280,6 +298,30 @@ impl Events {
             }
         }
         ChangeFilter { classes: Some(classes), ..filter }
+    }
+
+    /// Adds to a revert the parts of its deleted records that were purged after the interval.
+    pub fn add_purged_parts(&self, set: &mut ChangeSet) {
+        let is_reverted = |set: &ChangeSet, id: ChangeId| {
+            set.classes.get(self[id].class.name()).is_some_and(|it| it.records.contains_key(&self[id].key))
+        };
+        let mut pending: Vec<ChangeId> =
+            self.interval.ids().filter(|id| self[*id].fate == Fate::Removed && is_reverted(set, *id)).collect();
+        while let Some(id) = pending.pop() {
+            for part in self.children(id).filter(|it| self[it.child].is_later() && !it.is_embedded).map(|it| it.child) {
+                if !is_reverted(set, part) && self.parents(part).all(|it| it.is_embedded || is_reverted(set, it.parent))
+                {
+                    let change = &self[part];
+                    let class = set.classes.entry(change.class.name().to_owned()).or_insert_with(|| ClassChanges {
+                        class: change.class.rules.clone(),
+                        records: BTreeMap::new(),
+                        reused: BTreeSet::new(),
+                    });
+                    class.records.insert(change.key.clone(), change.delta.clone());
+                    pending.push(part);
+                }
+            }
+        }
     }
 
     pub(super) fn is_lost_history(&self, id: ChangeId, parent: ChangeId) -> bool {

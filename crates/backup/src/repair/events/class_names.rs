@@ -15,6 +15,24 @@ pub(super) fn is_id_name(name: &str) -> bool {
     words(name).iter().any(|word| word.ends_with("id") || word.ends_with("ids") || ID_SUFFIXES.contains(&word.as_str()))
 }
 
+/// Whether a column beside a type may be the id that goes with it.
+pub(super) fn may_hold_id(name: &str) -> bool {
+    is_id_name(name) || ["value", "target", "object", "subject"].iter().any(|it| name.eq_ignore_ascii_case(it))
+}
+
+/// Whether a column's name is that of a class and a short suffix in any language: `hostid`, `geraet_nr`.
+pub(crate) fn is_named_after(column: &str, class: &str) -> bool {
+    let mut parts = words(column);
+    let last = parts.pop().unwrap_or_default();
+    match last.strip_suffix("id").filter(|it| it.len() > 2) {
+        Some(word) => parts.push(word.to_owned()),
+        None if last.len() > 2 && !is_id_name(&last) => return false,
+        None => {}
+    }
+    let own = endings(&words(unqualified(class)));
+    endings(&parts).iter().any(|it| own.contains(it))
+}
+
 /// Whether a column's name says that it holds the type of something.
 pub(super) fn is_type_name(name: &str) -> bool {
     let name = name.to_lowercase();

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::grouping::Events;
-use super::interval::{ChangeId, Fate};
+use super::interval::{Bookkeeping, ChangeId, Fate, is_count_name};
 use super::links::{Basis, Link};
 
 /// A change that a deletion caused.
@@ -22,7 +22,7 @@ pub(crate) struct Consequence {
 
 impl Events {
     /// The consequences of deleting some records. `with_dependants` adds the records that can't exist without one of their
-    /// parts, and `with_references` the deleted records that any of these refer to by an inferred reference.
+    /// parts, and `with_references` the deleted records that any of these refer to without a foreign key.
     pub(crate) fn consequences(
         &self,
         records: &[ChangeId],
@@ -68,7 +68,14 @@ impl Events {
         for id in &deleted {
             self.add_edits(*id, &mut found);
         }
-        for id in self.ancestors(&named, &|it| with_references && it.basis == Basis::Inferred && !it.is_embedded) {
+        let is_needed = |it: &Link| {
+            with_references
+                && !it.is_embedded
+                && (it.basis == Basis::Inferred
+                    || it.basis == Basis::Profiled && self[it.parent].bookkeeping != Some(Bookkeeping::Profiled))
+        };
+        let deleted_later = self.ancestors(&deleted, &|it| is_needed(it) && self[it.parent].is_later());
+        for id in &self.ancestors(&named, &is_needed) | &deleted_later {
             found.entry(id).or_insert_with(|| Consequence { cause: named.first().copied(), ..Consequence::default() });
         }
         for (id, consequence) in found.iter_mut().filter(|(id, _)| self[**id].fate <= Fate::Hidden) {
@@ -120,7 +127,10 @@ impl Events {
     fn add_edits(&self, deleted: ChangeId, found: &mut BTreeMap<ChangeId, Consequence>) {
         let is_edited = |id: ChangeId| self[id].fate == Fate::Edited && self[id].bookkeeping.is_none();
         let is_removed = |id: &ChangeId| self[*id].fate == Fate::Removed;
-        let children = self.children(deleted).map(|it| (it.child, it.fields(&self.interval), it.is_embedded));
+        let is_intact =
+            |it: &&Link| !it.is_embedded || self[it.child].name().is_none() || !it.has_new_item(&self.interval);
+        let children =
+            self.children(deleted).filter(is_intact).map(|it| (it.child, it.fields(&self.interval), it.is_embedded));
         let parents = self.parents(deleted).filter(|it| !it.is_embedded).map(|it| (it.parent, Vec::new(), false));
         for (id, mut fields, is_embedded) in children.chain(parents).filter(|it| is_edited(it.0)) {
             let change = &self[id];
@@ -142,6 +152,9 @@ impl Events {
                     continue;
                 }
                 fields.extend(change.fields.iter().filter(|it| !change.is_prose(it) || is_emptied(it)).cloned());
+                if fields.iter().any(|it| is_count_name(it)) {
+                    fields.retain(|it| is_count_name(it));
+                }
                 needs.extend(parts().map(|it| it.child).filter(is_removed));
             }
             let own = fields.clone();

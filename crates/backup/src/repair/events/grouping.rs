@@ -52,10 +52,11 @@ impl Index<ChangeId> for Events {
 }
 
 impl Events {
-    /// Computes the events. All rows get the schemas of the earlier snapshot.
+    /// Computes the events. All rows get the schemas of the earlier snapshot. `newest` shows what was deleted afterwards.
     pub fn between<S: ObjectStore>(
         before: &SnapshotView<'_, S>,
         after: &SnapshotView<'_, S>,
+        newest: Option<&SnapshotView<'_, S>>,
         profile: Option<&Profile>,
         progress: &Progress,
     ) -> Result<Self, ChangeSetError>
@@ -64,7 +65,11 @@ impl Events {
     {
         let graph = snapshot_graph(before, &profile.map(|it| it.references.clone()).unwrap_or_default())?;
         let entities = Entities::new(before, profile).into_links().links;
-        Ok(Self::of(Interval::read(before, after, profile, progress)?, before, &graph, &entities)?)
+        let mut interval = Interval::read(before, after, profile, progress)?;
+        if let Some(newest) = newest {
+            super::sequel::add(&mut interval, [before, after, newest], progress)?;
+        }
+        Ok(Self::of(interval, before, &graph, &entities)?)
     }
 
     fn of(
@@ -117,7 +122,9 @@ impl Events {
         let mut budget = members.len() * VISITS_PER_MEMBER;
         members.iter().rev().copied().max_by_key(|id| {
             let change = &self[*id];
-            let is_top = !self.parents(*id).any(|it| it.is_required && self[it.parent].fate == change.fate);
+            let is_top = !self
+                .parents(*id)
+                .any(|it| it.is_required && self[it.parent].fate == change.fate && !self[it.parent].is_later());
             let (mut reached, mut pending) = (HashSet::from([*id]), vec![*id]);
             while let Some(next) = pending.pop().filter(|_| is_top && budget > 0) {
                 budget -= 1;

@@ -9,10 +9,11 @@ use std::rc::Rc;
 
 use strongroom_connector::row::{Row, key_columns};
 use strongroom_core::graph::{Kind, ReferenceGraph, Target};
+use strongroom_core::profile::unqualified;
 use strongroom_core::record::{Column, ColumnId};
 
-use super::class_names::{ClassNames, common_prefix, is_id_name, is_type_name};
-use super::interval::{ChangeId, Class, Fate, Interval, Snapshot, has_word};
+use super::class_names::{ClassNames, common_prefix, is_id_name, is_named_after, is_type_name, may_hold_id};
+use super::interval::{ChangeId, Class, Fate, Interval, Snapshot, is_count_name};
 use super::tokens::{Place, is_distinctive, tokens};
 use crate::snapshot::values::text;
 use crate::snapshot::view::ViewError;
@@ -203,7 +204,7 @@ impl<'a> Inference<'a> {
             return Ok(Vec::from_iter(by_name.filter(|it| !Rc::ptr_eq(&it.target, &it.holder))));
         }
         let (mut found, mut opaque) = (Vec::new(), Vec::new());
-        for typed in typed_slots(slot, matches, by_name.is_some()) {
+        for typed in typed_slots(slot, matches, self.type_by_values(slot, matches), by_name.is_some()) {
             match self.by_name(&typed, &self.type_name(&typed)?, rows)? {
                 Some(reference) => found.push(reference),
                 None => opaque.push(typed),
@@ -264,14 +265,15 @@ impl<'a> Inference<'a> {
     ) -> Result<Option<Reference>, ViewError> {
         let (is_id, mut best) = (is_id_name(slot.name()) || slot.when.is_some(), None);
         // Documents are full of numbers, and a count follows the deletions that it counts.
-        if !is_id
-            && (!slot.place.name.is_empty() || has_word(slot.name(), &["count", "total", "size", "num", "number"]))
-        {
+        if !is_id && (!slot.place.name.is_empty() || is_count_name(slot.name())) {
             return Ok(None);
         }
         let kept = std::cell::LazyCell::new(|| slot.values(rows.unchanged.iter()));
         for reference in self.candidates(slot, matches) {
-            let fate = |value: &str| self.resolve(&reference, value).map(|id| self.interval[id].fate);
+            let is_id = is_id || is_named_after(slot.name(), reference.target.name());
+            let fate = |value: &str| {
+                Some(&self.interval[self.resolve(&reference, value)?]).filter(|it| !it.is_later()).map(|it| it.fate)
+            };
             let has_come_or_gone = |value: &str| matches!(fate(value), Some(Fate::Removed | Fate::Added));
             let follows = |it: &&Match| {
                 let is_old = self.interval[it.holder].delta.before.as_ref() == Some(&it.row);
@@ -293,12 +295,8 @@ impl<'a> Inference<'a> {
                 && holders.len() >= 3
                 && values.len() as u64 * 2 >= size;
             // Among classes that fit equally well, the one that many others refer to is the likeliest.
-            let declared = self.interval.classes.values().flat_map(|it| &it.schema().references);
-            let rank = (
-                holders.len(),
-                declared.filter(|it| it.class == reference.target.name()).count(),
-                std::cmp::Reverse(size),
-            );
+
+            let rank = (is_id, holders.len(), self.count_referrers(&reference.target), std::cmp::Reverse(size));
             if (is_id || is_sparse || is_cleared || is_spread)
                 && best.as_ref().is_none_or(|(best, _)| rank > *best)
                 && self.percent_of_keys(&reference, &values)? >= 90
@@ -308,6 +306,30 @@ impl<'a> Inference<'a> {
             }
         }
         Ok(best.map(|(_, reference)| reference))
+    }
+
+    /// The number of foreign keys to a class, and of other classes' columns that contain its name.
+    fn count_referrers(&self, class: &Class) -> (usize, usize) {
+        let (schemas, name) = (self.interval.classes.values().map(|it| it.schema()), class.name());
+        let declared = schemas.clone().flat_map(|it| &it.references).filter(|it| it.class == name).count();
+        let (columns, word) =
+            (schemas.filter(|it| declared == 0 && it.name != name).flat_map(|it| &it.columns), unqualified(name));
+        (declared, columns.filter(|it| it.name.contains(word.trim_end_matches('s'))).count())
+    }
+
+    /// The only other column with a slot's first word, if its values are names of classes: `objekt_art` beside `objekt_nr`.
+    fn type_by_values<'c>(&self, slot: &'c Reference, matches: &[Match]) -> Option<&'c Column> {
+        let mut siblings = slot
+            .holder
+            .schema()
+            .columns
+            .iter()
+            .filter(|it| it.id != slot.column.id && common_prefix(&it.name, &slot.column.name) >= 4);
+        let column = siblings.next().filter(|_| siblings.next().is_none())?;
+        let values: BTreeSet<String> = matches.iter().map(|it| text(column, &it.row)).collect::<Option<_>>()?;
+        let is_class =
+            |value: &String| self.interval.classes.keys().any(|it| unqualified(it).eq_ignore_ascii_case(value));
+        values.iter().all(is_class).then_some(column)
     }
 
     /// How many of some values identify a record of the reference's target, in either snapshot.
@@ -328,14 +350,18 @@ impl<'a> Inference<'a> {
 
 /// A slot for each value of the type columns beside an id. If the id's own name fits a class, only a column that is named
 /// like it counts, as `itemtype` is like `items_id`.
-fn typed_slots(slot: &Reference, matches: &[Match], has_fitting_name: bool) -> Vec<Reference> {
+fn typed_slots(slot: &Reference, matches: &[Match], known: Option<&Column>, has_fitting_name: bool) -> Vec<Reference> {
     let name = &slot.column.name;
-    let mut types: Vec<&Column> =
-        slot.holder.schema().columns.iter().filter(|it| it.name != *name && is_type_name(&it.name)).collect();
+    let mut types: Vec<&Column> = slot
+        .holder
+        .schema()
+        .columns
+        .iter()
+        .filter(|it| it.name != *name && is_type_name(&it.name) || Some(*it) == known)
+        .collect();
     let longest = types.iter().map(|it| common_prefix(&it.name, name)).max().unwrap_or_default();
     let is_paired = longest >= 4;
-    let may_be_id =
-        is_id_name(name) || ["value", "target", "object", "subject"].iter().any(|it| name.eq_ignore_ascii_case(it));
+    let may_be_id = may_hold_id(name) || known.is_some();
     if !slot.place.path.is_empty() || !may_be_id || has_fitting_name && !is_paired {
         return Vec::new();
     }

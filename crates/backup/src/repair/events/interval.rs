@@ -1,7 +1,7 @@
 //! Reads the changes between two snapshots into memory, with access to samples of the earlier one.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::{Index, IndexMut};
 use std::rc::Rc;
 
@@ -124,7 +124,7 @@ pub enum Fate {
     Touched,
 }
 
-/// Why a change is the application's own bookkeeping.
+/// Why a change belongs to no event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Bookkeeping {
     /// The profile calls it history, or computed.
@@ -135,6 +135,8 @@ pub(super) enum Bookkeeping {
     PossibleLog,
     /// It hands out keys.
     Counter,
+    /// The record was deleted after the interval, perhaps by a job that cleaned up.
+    Later,
 }
 
 /// The position of a change in its interval.
@@ -202,6 +204,15 @@ impl Change {
         [&self.delta.before, &self.delta.after].map(|row| row.as_ref().and_then(value).filter(is_filled))
     }
 
+    pub(super) fn is_later(&self) -> bool {
+        self.bookkeeping == Some(Bookkeeping::Later)
+    }
+
+    /// The values by which other records may refer to it.
+    pub(super) fn identifiers(&self) -> impl Iterator<Item = String> {
+        self.class.identifiers.iter().filter_map(|it| text(it, &self.row))
+    }
+
     pub(super) fn is_blanked(&self, field: &str) -> bool {
         matches!(self.values(field), [Some(_), None])
     }
@@ -237,6 +248,10 @@ pub(super) fn has_word(name: &str, wanted: &[&str]) -> bool {
     words(name).iter().any(|word| wanted.contains(&word.as_str()))
 }
 
+pub(super) fn is_count_name(name: &str) -> bool {
+    has_word(name, &["count", "total", "size", "num", "number"])
+}
+
 /// Whether a text starts with a date, or is a Unix time in seconds or milliseconds from 2017 on.
 pub(super) fn is_time(value: &str) -> bool {
     matches!(value.as_bytes(), [b'1' | b'2', _, _, _, b'-', _, _, b'-', ..])
@@ -251,13 +266,15 @@ pub(super) fn holds_time(column: &Column, row: &Row) -> bool {
 #[derive(Default)]
 pub(super) struct Interval {
     pub classes: BTreeMap<String, Rc<Class>>,
-    /// Those of one class are adjacent.
+    /// Those of one class are adjacent, and so are its later deletions.
     changes: Vec<Change>,
     by_key: HashMap<String, HashMap<Vec<u8>, ChangeId>>,
     /// The classes whose changes exceed the limits of memory.
     pub unread: Vec<String>,
     /// The changed classes whose records can't be matched.
     pub incomparable: Vec<String>,
+    /// The changes that the newest snapshot no longer has.
+    pub undone: HashSet<ChangeId>,
 }
 
 impl Index<ChangeId> for Interval {
@@ -335,7 +352,9 @@ impl Interval {
     /// The changes of each class that has any.
     pub(super) fn by_class(&self) -> Vec<(Rc<Class>, Vec<ChangeId>)> {
         let mut ids = self.ids();
-        let runs = self.changes.chunk_by(|one, other| Rc::ptr_eq(&one.class, &other.class));
+        let runs = self
+            .changes
+            .chunk_by(|one, other| Rc::ptr_eq(&one.class, &other.class) && one.is_later() == other.is_later());
         runs.filter_map(|run| Some((Rc::clone(&run.first()?.class), ids.by_ref().take(run.len()).collect()))).collect()
     }
 

@@ -8,7 +8,7 @@ use strongroom_core::record::ColumnId;
 
 use super::inference::Inference;
 use super::interval::{Bookkeeping, Change, ChangeId, Fate, Interval, Snapshot};
-use super::tokens::tokens;
+use super::tokens::{is_distinctive, tokens};
 use crate::repair::changeset::overlaps;
 use crate::snapshot::entity;
 use crate::snapshot::values::text;
@@ -59,6 +59,17 @@ impl Link {
         child.fate == Fate::Added && self.basis != Basis::Peer && !is_moved
     }
 
+    /// Whether the list that lost the key has gained another item, which its earlier value would overwrite.
+    pub(super) fn has_new_item(&self, interval: &Interval) -> bool {
+        let child = &interval[self.child];
+        let Some(column) = self.columns.last().and_then(|id| child.schema().column(*id)) else { return false };
+        let [old, new] = [&child.delta.before, &child.delta.after]
+            .map(|row| row.iter().flat_map(|row| tokens(column, row)).collect::<BTreeSet<_>>());
+        let keys: Vec<String> = interval[self.parent].identifiers().collect();
+        let mut lost = old.difference(&new).filter(|(place, value)| place.path.contains('[') && keys.contains(value));
+        lost.any(|(place, _)| new.difference(&old).any(|it| it.0 == *place))
+    }
+
     /// The child's edited fields that gained or lost the key.
     pub(super) fn fields(&self, interval: &Interval) -> Vec<String> {
         let (child, parent) = (&interval[self.child], &interval[self.parent]);
@@ -66,7 +77,7 @@ impl Link {
         let mut fields = child.fields.clone();
         fields.retain(|field| self.held != [true, true] && columns().any(|it| overlaps(&it.name, field)));
         if self.is_embedded && fields.len() > 1 {
-            let keys: Vec<String> = parent.class.identifiers.iter().filter_map(|it| text(it, &parent.row)).collect();
+            let keys: Vec<String> = parent.identifiers().collect();
             let holds_key = |field: &String| {
                 child.values(field).iter().flatten().any(|value| keys.iter().any(|key| value.contains(key)))
                     || member_names(parent).any(|name| field.rsplit('.').next() == Some(&name))
@@ -103,7 +114,10 @@ pub(super) fn find(
     }
     add_inferred(interval, &Inference::new(interval, snapshot, graph), &mut links)?;
     add_lost_members(interval, &mut links);
-    links.retain(|it| it.child != it.parent);
+    add_document_ids(interval, &mut links);
+    links.retain(|it| {
+        it.child != it.parent && (!interval[it.parent].is_later() || interval[it.child].fate <= Fate::Hidden)
+    });
     links.sort_unstable();
     links.dedup_by(|next, kept| {
         let is_same = (next.child, next.parent, next.columns.last()) == (kept.child, kept.parent, kept.columns.last());
@@ -225,7 +239,12 @@ pub(super) fn explained(interval: &Interval, links: &[Link]) -> HashSet<ChangeId
             [Fate::Removed, Fate::Removed] | [Fate::Added, Fate::Added]
         )
     };
-    links.iter().filter(follows).map(|it| it.child).collect()
+    links
+        .iter()
+        .filter(follows)
+        .filter(|it| interval[it.child].is_later() || !interval[it.parent].is_later())
+        .map(|it| it.child)
+        .collect()
 }
 
 /// Links the documents that lost a member to the deleted record of that name.
@@ -244,6 +263,34 @@ fn add_lost_members(interval: &Interval, links: &mut Vec<Link>) {
         for (child, column) in member_names(&interval[parent]).filter_map(|it| lost.get(it.as_str())).flatten() {
             let (columns, basis, held) = (vec![*column], Basis::Inferred, [true, false]);
             links.push(Link { child: *child, parent, columns, basis, is_required: false, is_embedded: true, held });
+        }
+    }
+}
+
+/// Links deleted rows to a deleted record whose id is only inside its document. A generated column is not captured.
+fn add_document_ids(interval: &Interval, links: &mut Vec<Link>) {
+    let removed = || {
+        interval
+            .ids()
+            .map(|id| (id, &interval[id]))
+            .filter(|it| it.1.fate == Fate::Removed && it.1.bookkeeping.is_none())
+    };
+    let mut parents = HashMap::new();
+    for (id, change) in removed().filter(|it| it.1.schema().column_ignoring_case("id").is_none()) {
+        let values = change.schema().columns.iter().flat_map(|it| tokens(it, &change.row));
+        parents
+            .extend(values.filter(|(place, value)| place.path == ".id" && is_distinctive(value)).map(|it| (it.1, id)));
+    }
+    // Some documents are only copies of another record.
+    for value in removed().flat_map(|it| it.1.identifiers()) {
+        parents.remove(&value);
+    }
+    for (child, change) in removed().filter(|_| !parents.is_empty()) {
+        for column in change.schema().columns.iter().filter(|it| !change.class.is_declared_reference(it)) {
+            if let Some(&parent) = text(column, &change.row).and_then(|it| parents.get(&it)) {
+                let (columns, basis, held) = (vec![column.id], Basis::Inferred, [true, false]);
+                links.push(Link { child, parent, columns, basis, is_required: true, is_embedded: false, held });
+            }
         }
     }
 }

@@ -8,12 +8,14 @@ use strongroom_model::text::{count, plural, quoted};
 
 use super::bookkeeping::describes;
 use super::choice::{Choice, Group};
+use super::class_names::{is_type_name, may_hold_id};
 use super::grouping::{Event, Events};
 use super::interval::{Bookkeeping, Change, ChangeId, Fate, has_word};
 use super::links::Basis;
 use crate::repair::changeset::{ChangeSet, overlaps};
 use crate::snapshot::naming::is_log_name;
 use crate::snapshot::row_merge::changed_fields;
+use crate::snapshot::values::text;
 
 /// The most events, fields or keys that one finding lists.
 const LISTED_MAX: usize = 10;
@@ -89,7 +91,9 @@ impl Events {
         let (mut taken, mut left) = (BTreeSet::new(), Vec::new());
         for (id, change) in self.interval.ids().map(|id| (id, &self[id])).filter(|it| it.1.fate != Fate::Touched) {
             let mut fields: Vec<&String> = change.fields.iter().collect();
+            let is_moot = self.interval.undone.contains(&id);
             match written(change) {
+                Written::Nothing if is_moot => {}
                 Written::Nothing => left.push((id, fields)),
                 Written::All => taken.extend([id]),
                 Written::Fields(own) => {
@@ -99,6 +103,10 @@ impl Events {
                 }
             }
         }
+        left.retain(|(id, _)| {
+            let mut linked = self.parents(*id).map(|it| it.parent).chain(self.children(*id).map(|it| it.child));
+            !self[*id].is_later() || linked.any(|it| taken.contains(&it))
+        });
         let begun: HashSet<ChangeId> = taken.iter().filter_map(|id| Some(self.event_of(*id)?.root)).collect();
         let (mut remainder, mut classes) = (Remainder::default(), BTreeMap::<_, Counts<'_>>::new());
         for (id, fields) in &left {
@@ -112,6 +120,8 @@ impl Events {
             let counts = counts.describe();
             findings.push(match bookkeeping {
                 Some(Bookkeeping::Counter) => Caveat::LeftAlone.note(class, format!("{counts} (counters of keys)")),
+                Some(Bookkeeping::Later) => Caveat::LeftAlone
+                    .finding(class, format!("{counts} in a later interval (connected to the written records)")),
                 Some(_) => Caveat::LeftAlone.note(class, format!("{counts} (the application's bookkeeping)")),
                 None if is_unconnected => Caveat::LeftAlone.note(class, counts),
                 None => Caveat::LeftAlone.finding(class, format!("{counts} (connected to the written records)")),
@@ -126,7 +136,8 @@ impl Events {
         }
         if remainder.records > 0 {
             let records = plural(remainder.records, "changed record", "changed records");
-            let message = format!("{records}. To include them all, or with --class some of them: {command}");
+            let message =
+                format!("{records}, good work too. To include them all, or with --class some of them: {command}");
             findings.push(Caveat::LeftAlone.note("same interval", message));
         }
         remainder
@@ -154,23 +165,42 @@ impl Events {
             self[it.child].bookkeeping == Some(Bookkeeping::Log) && describes(&self[it.child], &self[it.parent])
         });
         let logs: HashSet<&str> = logs.map(|it| self[it.child].class.name()).collect();
+        let is_queue = |name: &str| !is_log_name(name) && !logs.contains(name) || has_word(name, &["queue"]);
         let mut orders: BTreeMap<&str, BTreeSet<ChangeId>> = BTreeMap::new();
         for link in self.links.iter().filter(|it| taken.contains(&it.parent) && !taken.contains(&it.child)) {
             let (child, name) = (&self[link.child], self[link.child].class.name());
             if link.is_mention(&self.interval)
                 && self[link.parent].fate == Fate::Removed
                 && child.bookkeeping != Some(Bookkeeping::Profiled)
-                && (!is_log_name(name) && !logs.contains(name) || has_word(name, &["queue"]))
+                && is_queue(name)
             {
                 orders.entry(name).or_default().insert(link.child);
+            }
+        }
+        // The type beside an order's id may name no class.
+        let restored = taken.iter().map(|id| &self[*id]).filter(|it| it.fate == Fate::Removed && it.name().is_some());
+        let keys: HashSet<String> = restored.flat_map(Change::identifiers).collect();
+        for (id, change) in self.interval.ids().map(|id| (id, &self[id])).filter(|it| it.1.fate == Fate::Added) {
+            let (columns, name) = (&change.schema().columns, change.class.name());
+            let mut ids = columns.iter().filter(|it| may_hold_id(&it.name) && !change.class.identifiers.contains(it));
+            if change.bookkeeping != Some(Bookkeeping::Profiled)
+                && change.schema().references.is_empty()
+                && is_queue(name)
+                && !taken.contains(&id)
+                && self.parents(id).chain(self.children(id)).next().is_none()
+                && (change.bookkeeping.is_some() || change.class.records == 0)
+                && columns.iter().any(|it| is_type_name(&it.name))
+                && ids.any(|it| text(it, &change.row).is_some_and(|it| keys.contains(&it)))
+            {
+                orders.entry(name).or_default().insert(id);
             }
         }
         let finding = |(class, ids): (&str, BTreeSet<ChangeId>)| {
             let (rows, keys) =
                 (plural(ids.len() as u64, "row", "rows"), listed(ids.iter().map(|it| self.selector(*it)), ", "));
             let message = format!(
-                "{rows} that the deletion added for the restored records ({keys}). Pending orders to purge them must be \
-                 cancelled. To delete all new rows of this class: {command} --class {} --only added",
+                "{rows} that the deletion added for the restored records ({keys}). If they are pending orders to purge \
+                 these, cancel them. To delete all new rows of this class: {command} --class {} --only added",
                 quoted(class)
             );
             Caveat::LeftAlone.finding(class, message)

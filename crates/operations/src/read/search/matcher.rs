@@ -12,7 +12,7 @@ use strongroom_backup::snapshot::soft_deletion::is_deleted_between;
 use strongroom_backup::snapshot::view::{ClassView, FieldValue, Fields, SnapshotView, ViewError, key_text};
 use strongroom_core::manifest::ManifestHead;
 use strongroom_core::profile::{Profile, RecordRule, Role, SoftDeletion, Tier};
-use strongroom_core::record::KeySpec;
+use strongroom_core::record::{KeySpec, keyless_key};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::store::DepotStore;
 
@@ -340,9 +340,12 @@ impl ClassMatcher<'_> {
         self.identity.get_or_init(|| Identity::new(self.class.schema(), Some(&self.profile))).compare(before, after)
     }
 
-    /// The record that has the key of a match from another snapshot.
+    /// The record that has the key of a match from another snapshot or, without a key, equals it.
     pub(super) fn record_of(&self, found: &Match) -> Result<Option<Vec<u8>>, ViewError> {
-        let Some(key) = &found.key else { return Ok(None) };
+        let Some(key) = &found.key else {
+            let key = keyless_key(self.view.ids().record(&found.record), 0);
+            return Ok(self.class.find(&mut self.class.reader(), &key)?.map(|it| it.record));
+        };
         Ok(crate::read::entities::record(self.view, self.class.name(), key)?.map(|it| it.record))
     }
 

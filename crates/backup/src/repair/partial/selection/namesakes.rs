@@ -10,10 +10,12 @@ use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_core::profile::UniqueRule;
 use strongroom_core::record::{Codec, Column, ColumnId};
+use strongroom_model::text::plural;
 
 use super::classes::{Class, Table};
 use super::removals::Searches;
 use super::{Counterpart, NodeId, Selection};
+use crate::repair::events::is_named_after;
 use crate::repair::partial::conflict::Conflict;
 use crate::repair::partial::error::PartialError;
 use crate::repair::partial::keyless::{content, fingerprint, label};
@@ -381,7 +383,34 @@ impl Selection<'_, '_> {
                 self.add_undeclared_referrers(deletion, &table.schema().name, row, &mut searches)?;
             }
         }
+        self.warn_of_orphans(table, matches, &searches)?;
         searches.iter().try_for_each(|(reference, removed)| self.check_referrers(reference, removed))
+    }
+
+    /// Names the rows that seem to refer to deleted namesakes. An inferred reference never stops a restore.
+    fn warn_of_orphans(&mut self, table: &Table, matches: &Matches, known: &Searches) -> Result<(), PartialError> {
+        let (parent, related) = (table.schema(), self.inputs.related);
+        let (&[key], true) = (key_columns(parent), self.session.session.is_atomic()) else { return Ok(()) };
+        let keys: Vec<_> = matches.namesakes.values().filter_map(|row| row.values(&[key])).collect();
+        for (schema, column) in related.schemas().flat_map(|it| it.columns.iter().map(move |column| (it, column))) {
+            let is_checked = schema.references.iter().any(|it| it.columns.contains(&column.id))
+                || known.keys().any(|(class, _, columns)| *class == schema.name && columns.contains(&column.id));
+            let fits = parent.column(key).is_some_and(|it| it.codec == column.codec)
+                && is_named_after(&column.name, &parent.name);
+            if is_checked || !fits || schema.name == parent.name {
+                continue;
+            }
+            let rows = self.live_rows(&schema.name, &[column.id], &keys)?;
+            if let Some(example) = rows.iter().filter(|it| !it.0.is_history).map(|it| label(schema, &it.1)).min() {
+                let message = format!(
+                    "{} seems to refer to a deleted namesake in {}, such as {example}. Move or delete them afterwards",
+                    column.name,
+                    plural(rows.len() as u64, "row", "rows")
+                );
+                self.gathered.findings.push(Finding::warning(&schema.name, message));
+            }
+        }
+        Ok(())
     }
 }
 
