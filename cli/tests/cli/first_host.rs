@@ -34,7 +34,12 @@ impl Postgres {
         let cluster = clusters(test).first()?.listening(port);
         cluster.configure("", "host all all 127.0.0.1/32 scram-sha-256");
         cluster.psql("postgres", "CREATE ROLE netbox; CREATE DATABASE netbox OWNER netbox");
-        cluster.psql("postgres", blocks(MANUAL, "sql")[0]);
+        if cluster.version() >= 14 {
+            cluster.psql("postgres", blocks(MANUAL, "sql")[0]);
+        } else {
+            cluster.psql("postgres", &blocks(MANUAL, "sql")[0].replace(" IN ROLE pg_read_all_data", ""));
+            cluster.psql("netbox", blocks(include_str!("../../../docs/sources/postgresql.md"), "sql")[1]);
+        }
         cluster.psql(
             "netbox",
             "SET ROLE netbox;
