@@ -239,7 +239,7 @@ impl Selection<'_, '_> {
         for Claim { row, .. } in claims.iter().filter(|_| is_database || key.is_declared) {
             let is_searchable = |it: &&Column| {
                 text(it, row).is_some_and(|value| self.session.session.can_look_up(&it.name, &value))
-                    && (!is_database || it.codec != Codec::Text || is_string(it) || it.source_type == "inet")
+                    && (!is_database || it.codec != Codec::Text || is_string(it) || is_network_address(it))
             };
             let columns = key.columns.iter().filter_map(|id| table.schema().column(*id)).filter(is_searchable);
             let columns: Vec<_> = columns.map(|it| it.id).take(if is_database { usize::MAX } else { 1 }).collect();
@@ -418,6 +418,11 @@ impl Selection<'_, '_> {
 fn is_name(table: &Table, column: &Column) -> bool {
     let probe = with_fields(&Row::default(), [(column.id, Some(parse(column, "1")))]);
     table.identity.name(probe.as_bytes()).is_some()
+}
+
+/// Whether a column has one of PostgreSQL's address types, which are stored as text and have an equality.
+fn is_network_address(column: &Column) -> bool {
+    ["inet", "cidr", "macaddr", "macaddr8"].contains(&column.source_type.as_str())
 }
 
 /// Whether a column has a character type. Other types that are stored as text, such as JSON, may have no equality.
