@@ -117,7 +117,9 @@ fn reload(tools: &Cluster, arguments: &[&str], database: &str, target: &Cluster)
     target.psql(database, DROP_SUBSCRIPTIONS);
     target.psql("postgres", &format!("DROP DATABASE {database} (FORCE)"));
     let messages = String::from_utf8_lossy(&loaded.stderr);
-    if messages.contains("ERROR:") { Err(messages.into_owned()) } else { Ok(result) }
+    // A `pg_dump` that predates this internal column option copies it.
+    let is_error = |line: &str| line.contains("ERROR:") && !line.contains("unrecognized parameter \"pg_attver\"");
+    if messages.lines().any(is_error) { Err(messages.into_owned()) } else { Ok(result) }
 }
 
 /// The entries of a dump, without the database's name, and with the rows of each table sorted; then the
