@@ -187,7 +187,7 @@ impl Events {
                 && change.schema().references.is_empty()
                 && is_queue(name)
                 && !taken.contains(&id)
-                && self.parents(id).chain(self.children(id)).next().is_none()
+                && self.parents(id).all(|it| self[it.parent].fate != Fate::Removed)
                 && (change.bookkeeping.is_some() || change.class.records == 0)
                 && columns.iter().any(|it| is_type_name(&it.name))
                 && ids.any(|it| text(it, &change.row).is_some_and(|it| keys.contains(&it)))
