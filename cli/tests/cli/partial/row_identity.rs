@@ -117,3 +117,17 @@ fn a_plan_does_not_depend_on_the_order_of_the_targets_rows() {
     assert!(conflicts(&one).contains(&"referred"));
     assert_eq!(one["plan"], other["plan"]);
 }
+
+#[test]
+fn postgres_finds_a_namesake_by_its_mac_address_in_an_index() {
+    const SCRIPT: &str = "CREATE TABLE asset (id int PRIMARY KEY, mac_address macaddr);
+        INSERT INTO asset SELECT n, lpad(to_hex(n), 12, '0')::macaddr FROM generate_series(1, 2000) AS n;
+        CREATE INDEX by_mac ON asset (mac_address); ANALYZE asset";
+    for cluster in strongroom_testkit::postgres::clusters("postgres_finds_a_namesake_by_its_mac_address_in_an_index") {
+        let live = super::postgres::Live::new(&cluster, "mac", SCRIPT);
+        live.change("UPDATE asset SET id = 9000 WHERE id = 7");
+        assert_prints(&live.restore_as("postgres", &["--record", "asset:7"]).ended_with(1), &["asset:9000"]);
+        let is_used = "SELECT 1 FROM pg_stat_user_indexes WHERE indexrelname = 'by_mac' AND idx_scan > 0";
+        cluster.wait_for(&live.database, is_used);
+    }
+}
