@@ -4,6 +4,9 @@
 //! `$STRONGROOM_MYSQL_SERVERS` (installation directories, separated by colons; every test runs on each), or else from
 //! the system's MariaDB. The data directory is a copy of one that is initialised once per build.
 
+pub mod galera;
+pub mod replication;
+
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
@@ -62,7 +65,19 @@ impl Installation {
 
     /// Starts a server with further options. It listens on the loopback address if they include `--port`.
     pub fn start(&self, options: &[&str]) -> Server {
-        self.start_with(options, &[])
+        self.start_with(&self.template(), options, &[])
+    }
+
+    /// Starts a server that stores table names in lower case. MySQL accepts that only for a new data directory.
+    pub fn start_with_lower_case_names(&self) -> Server {
+        const OPTION: &str = "--lower-case-table-names=1";
+        if self.is_mariadb() {
+            return self.start(&[OPTION]);
+        }
+        let directory = tempfile::Builder::new().prefix("sr-my-").tempdir().unwrap();
+        let data = directory.path().join("data");
+        succeeded(self.command(&self.server, &data).args(["--initialize-insecure", OPTION]));
+        self.start_with(&data, &[OPTION], &[])
     }
 
     /// Starts a server whose clock is ahead by so many seconds.
@@ -70,13 +85,14 @@ impl Installation {
         let library = crate::faketime::library().unwrap_or_default();
         assert!(!library.is_empty(), "`faketime` is missing; scripts/check.sh installs it");
         let offset = format!("{seconds:+}");
-        self.start_with(&[], &[("LD_PRELOAD", library), ("FAKETIME", &offset), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")])
+        let environment = [("LD_PRELOAD", library), ("FAKETIME", &offset), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")];
+        self.start_with(&self.template(), &[], &environment)
     }
 
-    fn start_with(&self, options: &[&str], environment: &[(&str, &str)]) -> Server {
+    fn start_with(&self, template: &Path, options: &[&str], environment: &[(&str, &str)]) -> Server {
         let directory = tempfile::Builder::new().prefix("sr-my-").tempdir().unwrap();
         let data = directory.path().join("data");
-        succeeded(Command::new("cp").args(["-a", "--sparse=always"]).arg(self.template()).arg(&data));
+        copy_data(template, &data);
         // MySQL keeps its UUID there, and a replica needs its own.
         drop(std::fs::remove_file(data.join("auto.cnf")));
         let has_port = options.iter().any(|option| option.starts_with("--port="));
@@ -147,18 +163,55 @@ impl Server {
         }));
     }
 
-    /// Shuts it down, and starts it again with further options.
-    pub fn restart(&mut self, options: &[&str]) {
+    /// Shuts it down, if it is running.
+    pub fn stop(&mut self) {
         drop(self.try_query("mysql", "SHUTDOWN"));
         self.process.wait().unwrap();
+    }
+
+    /// Kills it, if it is running. Recent commits may be lost.
+    pub fn kill(&mut self) {
+        self.process.kill().unwrap();
+        self.process.wait().unwrap();
+    }
+
+    /// Shuts it down if it is running, and starts it again with further options.
+    pub fn restart(&mut self, options: &[&str]) {
+        self.stop();
         self.process = self.command.args(options).spawn().unwrap();
         self.wait_until_ready();
     }
 
     /// Kills it and starts it again. Recent commits may be lost.
     pub fn crash(&mut self) {
-        self.process.kill().unwrap();
+        self.kill();
         self.restart(&[]);
+    }
+
+    /// Shuts it down, and copies its data directory, including the binlog.
+    pub fn stop_and_copy(&mut self) -> DiskCopy {
+        self.stop();
+        let copy = DiskCopy(tempfile::Builder::new().prefix("sr-my-").tempdir().unwrap());
+        copy_data(&self.data(), &copy.data());
+        copy
+    }
+
+    /// Kills it, and replaces its data directory with a copy.
+    pub fn kill_and_put_back(&mut self, copy: &DiskCopy) {
+        self.kill();
+        std::fs::remove_dir_all(self.data()).unwrap();
+        copy_data(&copy.data(), &self.data());
+    }
+
+    fn data(&self) -> PathBuf {
+        self.directory.path().join("data")
+    }
+
+    /// Lets `root` connect over the loopback address. No replica receives this.
+    fn allow_loopback(&self) {
+        let account = "root@'127.0.0.1'";
+        let grant = format!("CREATE USER IF NOT EXISTS {account}; GRANT ALL ON *.* TO {account} WITH GRANT OPTION");
+        self.query("mysql", format!("SET sql_log_bin = 0; {grant}"));
     }
 
     /// Its Unix socket.
@@ -263,6 +316,28 @@ impl Drop for Server {
             ));
         }
     }
+}
+
+/// A copy of a stopped server's data directory.
+pub struct DiskCopy(TempDir);
+
+impl DiskCopy {
+    fn data(&self) -> PathBuf {
+        self.0.path().join("data")
+    }
+}
+
+/// The URL of a database for `root` on a loopback port, such as that of a forwarder.
+pub fn loopback_url(port: u16, database: &str) -> String {
+    format!("mysql://root@127.0.0.1:{port}/{database}")
+}
+
+fn free_port() -> u16 {
+    crate::port::hold().unwrap().local_addr().unwrap().port()
+}
+
+fn copy_data(from: &Path, to: &Path) {
+    succeeded(Command::new("cp").args(["-a", "--sparse=always"]).arg(from).arg(to));
 }
 
 /// A client that stays connected until it is dropped.
