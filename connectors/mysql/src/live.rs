@@ -7,6 +7,7 @@ mod convert;
 mod describe;
 mod guards;
 mod keyless;
+mod names;
 mod referrers;
 mod stamps;
 mod update;
@@ -57,6 +58,7 @@ impl LiveTarget for MysqlLive {
             .map(|table| (quote::class_of(&table.name), table))
             .collect();
         Ok(Box::new(MysqlSession {
+            spellings: names::Spellings::read(&mut session)?,
             session,
             endpoint: self.endpoint.clone(),
             intent: Intent::Look,
@@ -77,6 +79,7 @@ struct MysqlSession {
     intent: Intent,
     /// By class.
     tables: BTreeMap<String, Table>,
+    spellings: names::Spellings,
     /// Read on first use, because the server has to search all databases.
     incoming: Option<Vec<referrers::IncomingKey>>,
     /// Why the rows of the last change were rejected.
@@ -86,6 +89,7 @@ struct MysqlSession {
 impl LiveSession for MysqlSession {
     fn begin(&mut self, intent: Intent, whole: &[&str]) -> Result<(), SourceError> {
         self.intent = intent;
+        self.use_class_names(whole);
         marker::refuse(&mut self.session, &self.endpoint)?;
         if intent == Intent::Look {
             return Ok(self.session.execute("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")?);
@@ -99,8 +103,16 @@ impl LiveSession for MysqlSession {
         Ok(())
     }
 
+    fn use_class_names(&mut self, classes: &[&str]) {
+        if self.spellings.adopt(classes, &mut self.tables) {
+            self.incoming = None;
+        }
+    }
+
     fn describe(&mut self, classes: &[(&str, Option<&ClassSchema>)]) -> Result<Vec<Option<LiveClass>>, SourceError> {
+        self.use_class_names(&classes.iter().map(|(name, _)| *name).collect::<Vec<_>>());
         let triggers = describe::triggers(&mut self.session, &self.endpoint.database)?;
+        let triggers: Vec<_> = triggers.into_iter().map(|(table, name)| (self.spellings.of(&table), name)).collect();
         let mut described = Vec::new();
         for (name, beside) in classes {
             let table = self.tables.get(*name);

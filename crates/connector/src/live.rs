@@ -320,6 +320,10 @@ pub trait LiveSession {
     /// transaction writes.
     fn begin(&mut self, intent: Intent, whole: &[&str]) -> Result<(), SourceError>;
 
+    /// Passes the names of the snapshot's classes. A target that ignores their case then spells its tables the same way,
+    /// also in references and referrers.
+    fn use_class_names(&mut self, _classes: &[&str]) {}
+
     /// Describes classes, each with the schema beside which its columns are numbered; nothing where there is no such
     /// table.
     fn describe(&mut self, classes: &[(&str, Option<&ClassSchema>)]) -> Result<Vec<Option<LiveClass>>, SourceError>;

@@ -28,6 +28,36 @@ fn records_are_restored_and_undone() {
 }
 
 #[test]
+fn records_are_restored_on_a_server_that_folds_table_names() {
+    const HIVE: &str =
+        "CREATE TABLE DBS (id int PRIMARY KEY); CREATE TABLE TBLS (id int PRIMARY KEY, db int, name text,
+            FOREIGN KEY (db) REFERENCES DBS (id) ON DELETE CASCADE);
+        INSERT INTO DBS VALUES (1); INSERT INTO TBLS VALUES (1, 1, 'a'), (2, 1, 'b')";
+    const ROWS: &str = "SELECT * FROM DBS; SELECT * FROM TBLS";
+    for server in servers("records_are_restored_on_a_server_that_folds_table_names") {
+        let (protected, folding) = (Protected::new(&server, HIVE), server.installation.start_with_lower_case_names());
+        let (url, intact) = (folding.url("cmdb"), protected.query(ROWS));
+        protected.restore(&url, &[]).done();
+        for (damage, arguments) in [
+            ("DELETE FROM DBS", ["--record", "DBS:1", "--with-owned"].as_slice()),
+            ("UPDATE TBLS SET name = ''", &["--class", "TBLS"]),
+        ] {
+            folding.query("cmdb", damage);
+            protected.restore(&url, arguments).done();
+            assert_eq!(folding.query("cmdb", ROWS), intact, "{damage}");
+        }
+
+        // The deletion of the parent must recognise the child that the same plan deletes.
+        let mistake = "INSERT INTO DBS VALUES (2); INSERT INTO TBLS VALUES (3, 2, 'c')";
+        protected.query(mistake);
+        folding.query("cmdb", mistake);
+        protected.place.run(&["backup", "cmdb"]).done();
+        protected.place.run(&["revert", "cmdb@latest", "--to", &url, "--yes"]).done();
+        assert_eq!(folding.query("cmdb", ROWS), intact);
+    }
+}
+
+#[test]
 fn slow_odd_values_are_restored_and_undone() {
     for server in servers("odd_values_are_restored_and_undone") {
         let protected = Protected::new(&server, VALUES);

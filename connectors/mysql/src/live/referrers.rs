@@ -8,6 +8,7 @@ use strongroom_connector::source::{RowWriter, SourceError};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::record::{ClassSchema, Encoded, KeyPlan};
 
+use super::names::Spellings;
 use super::{MysqlSession, by_keys, table_name};
 use crate::failure::{Failure, number};
 use crate::rows::{self, malformed};
@@ -47,7 +48,7 @@ fn list(columns: &[String]) -> String {
 }
 
 /// The keys of all tables that the login can see, in any database.
-fn read(session: &mut Session, database: &str) -> Result<Vec<IncomingKey>, Failure> {
+fn read(session: &mut Session, database: &str, spellings: &Spellings) -> Result<Vec<IncomingKey>, Failure> {
     let is_here = |column: &str| {
         format!(
             "IF(@@lower_case_table_names, LOWER({column}) = LOWER({0}), CAST({column} AS BINARY) = {0})",
@@ -62,10 +63,14 @@ fn read(session: &mut Session, database: &str) -> Result<Vec<IncomingKey>, Failu
     let mut keys: BTreeMap<[String; 3], IncomingKey> = BTreeMap::new();
     for row in session.rows(&columns)? {
         let key = keys.entry([0, 1, 2].map(|at| row.text(at))).or_default();
-        let (schema, class) = (row.text(0), quote::class_of(&row.text(1)));
-        key.class = if schema == row.text(6) { class } else { format!("{}.{class}", quote::class_of(&schema)) };
-        key.table = quote::qualified(&schema, &row.text(1));
-        key.referenced = quote::class_of(&row.text(4));
+        let (schema, table) = (row.text(0), row.text(1));
+        key.class = if schema == row.text(6) {
+            quote::class_of(&spellings.of(&table))
+        } else {
+            format!("{}.{}", quote::class_of(&schema), quote::class_of(&table))
+        };
+        key.table = quote::qualified(&schema, &table);
+        key.referenced = quote::class_of(&spellings.of(&row.text(4)));
         key.columns.push(row.text(3));
         key.target_columns.push(row.text(5));
     }
@@ -84,7 +89,7 @@ fn read(session: &mut Session, database: &str) -> Result<Vec<IncomingKey>, Failu
 
 fn keys_to(live: &mut MysqlSession, class: &LiveClass) -> Result<Vec<IncomingKey>, Failure> {
     if live.incoming.is_none() {
-        live.incoming = Some(read(&mut live.session, &live.endpoint.database)?);
+        live.incoming = Some(read(&mut live.session, &live.endpoint.database, &live.spellings)?);
     }
     Ok(live.incoming.iter().flatten().filter(|key| key.referenced == class.schema.name).cloned().collect())
 }

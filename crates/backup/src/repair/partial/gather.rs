@@ -337,6 +337,7 @@ where
     }
 
     fn select(&self, session: &mut CachedSession<'_>) -> Result<(Gathered, Dependencies), PartialError> {
+        session.session.use_class_names(&self.rows.view.classes().map(|class| class.name()).collect::<Vec<_>>());
         let named = self.named_rows()?;
         let classes = self.whole().into_iter().chain(named.keys().copied());
         let classes = classes.chain(self.changes.into_iter().flat_map(|it| it.classes.keys().map(String::as_str)));
