@@ -4,9 +4,12 @@ mod access;
 mod connections;
 mod differential;
 mod faults;
+mod galera;
 mod increments;
+mod lost_commits;
 mod partial;
 mod products;
+mod replicas;
 mod settings;
 mod targets;
 mod cluster;
@@ -29,9 +32,7 @@ impl<'a> Protected<'a> {
     /// Creates the database from a script.
     pub(crate) fn new(server: &'a Server, script: &(impl AsRef<[u8]> + ?Sized)) -> Self {
         server.create("cmdb", script);
-        let place = Place::empty();
-        place.run(&["init"]).done();
-        place.run(&["source", "add", "cmdb", &server.url("cmdb")]).done();
+        let place = room_with_source(&server.url("cmdb"));
         let backup = place.run(&["backup", "cmdb"]).done();
         Self { snapshot: place.snapshots().remove(0), place, server, backup }
     }
@@ -66,6 +67,14 @@ impl<'a> Protected<'a> {
         undo(&undone);
         assert_same(&intact, &rows());
     }
+}
+
+/// A new room with the source `cmdb`.
+pub(crate) fn room_with_source(url: &str) -> Place {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    place.run(&["source", "add", "cmdb", url]).done();
+    place
 }
 
 /// Compares two sorted lists of lines, and shows only the differences.

@@ -27,6 +27,7 @@ use strongroom_core::time::WallTime;
 use self::compression::Lookahead;
 use self::images::TableMap;
 use crate::failure::Failure;
+use crate::place::gtid::Gtid;
 use crate::session::{Dump, Session};
 
 /// Event types. Those from 160 are MariaDB's own, which the driver does not name.
@@ -64,7 +65,7 @@ const FIRST_OFFSET: u32 = 4;
 const FOLLOW_SETTINGS: &str =
     "SET @master_heartbeat_period = 1000000000, @source_heartbeat_period = 1000000000, net_write_timeout = 600";
 
-const RESTARTED: &str = "the server was restarted";
+pub(crate) const RESTARTED: &str = "the server was restarted";
 pub(crate) const RESET: &str = "the binlog was reset";
 const XA: &str = "the binlog has an XA transaction";
 const STATEMENT: &str = "the binlog has a statement instead of its rows. Set binlog_format = ROW in all sessions";
@@ -76,6 +77,10 @@ pub(crate) struct Gap(pub(crate) String);
 impl Gap {
     pub(crate) fn new(reason: impl Into<String>) -> Self {
         Self(reason.into())
+    }
+
+    pub(crate) fn another_server() -> Self {
+        Self::new("the source's address leads to another server than before, as after a switchover or failover")
     }
 
     fn unreadable(cause: impl Display) -> Self {
@@ -131,24 +136,43 @@ impl Position {
     }
 }
 
-/// When a transaction was committed.
+/// When a transaction was first committed, by the clock of the server that did so.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum LoggedTime {
     Exact(WallTime),
     /// The second in which the committing statement began, by a clock that its session can set. MariaDB logs no more.
     Second(WallTime),
+    /// The same for a transaction that was replicated, and may have reached this server at any later time.
+    SecondOnPrimary(WallTime),
+}
+
+/// The first event of a transaction.
+#[derive(Clone, Debug)]
+pub(crate) struct Begin {
+    /// `None` on MySQL without `gtid_mode`.
+    pub(crate) gtid: Option<Gtid>,
+    pub(crate) time: LoggedTime,
+    /// When this server committed it, if the log shows that.
+    pub(crate) local_time: Option<WallTime>,
+    /// Otherwise one statement follows; on MySQL that may be `BEGIN`.
+    pub(crate) has_several_events: bool,
 }
 
 /// An event that may change data, or that delimits a transaction.
 pub(crate) enum Event<'a> {
-    /// Starts a transaction. Unless it has several events, one statement follows; on MySQL that may be `BEGIN`.
-    Begin { time: LoggedTime, has_several_events: bool },
+    Begin(Begin),
     /// A transaction can also end with the statement `COMMIT` or `ROLLBACK`.
     Commit,
     /// A statement, with its session's default database.
-    Statement { database: &'a [u8], sql: &'a [u8] },
+    Statement {
+        database: &'a [u8],
+        sql: &'a [u8],
+    },
     /// Rows of one table. Their transaction may have been rolled back.
-    Rows { table: &'a TableMap, rows: &'a RowsEventData<'a> },
+    Rows {
+        table: &'a TableMap,
+        rows: &'a RowsEventData<'a>,
+    },
 }
 
 /// What a reader does at the end of the log.
@@ -162,6 +186,8 @@ pub(crate) enum AtEnd {
 pub(crate) struct Reader {
     dump: Dump,
     is_mariadb: bool,
+    /// Events with another id were replicated.
+    server_id: u32,
     /// After the last event.
     pub(crate) position: Position,
     /// The size of the events so far.
@@ -183,6 +209,7 @@ impl Reader {
         at_end: AtEnd,
     ) -> Result<Self, Failure> {
         let is_mariadb = session.server.is_mariadb;
+        let server_id = session.value("SELECT @@global.server_id")?.parse().unwrap_or(0);
         if at_end == AtEnd::Wait {
             session.execute(FOLLOW_SETTINGS)?;
         }
@@ -193,6 +220,7 @@ impl Reader {
         Ok(Self {
             dump: session.dump(if at_end == AtEnd::Stop { request.with_non_blocking() } else { request })?,
             is_mariadb,
+            server_id,
             position: from.clone(),
             bytes: 0,
             existed_at: Some(recorded_at),
@@ -250,6 +278,25 @@ impl Reader {
         Ok(None)
     }
 
+    fn begin(&self, event: &events::Event, mysql: Option<&GtidEvent>) -> Begin {
+        let (header, data) = (event.header(), event.data());
+        let second = WallTime(i64::from(header.timestamp()) * 1_000_000);
+        let exact = |time: u64| (time != 0).then_some(WallTime(time.cast_signed()));
+        let is_local = header.server_id() == self.server_id;
+        let inexact = if is_local { LoggedTime::Second(second) } else { LoggedTime::SecondOnPrimary(second) };
+        Begin {
+            gtid: if self.is_mariadb {
+                Gtid::of_mariadb(data, header.server_id())
+            } else {
+                mysql.and_then(Gtid::of_mysql)
+            },
+            time: mysql.and_then(|it| exact(it.original_commit_timestamp())).map_or(inexact, LoggedTime::Exact),
+            local_time: mysql.and_then(|it| exact(it.immediate_commit_timestamp())).or(is_local.then_some(second)),
+            // MariaDB's flags follow the sequence number and the domain.
+            has_several_events: self.is_mariadb && data.get(12).is_some_and(|flags| flags & STANDALONE == 0),
+        }
+    }
+
     fn decode<T>(&mut self, event: &events::Event, visit: impl FnOnce(&Event<'_>) -> T) -> Result<Option<T>, Gap> {
         let computed = || event.calc_checksum(BinlogChecksumAlg::BINLOG_CHECKSUM_ALG_CRC32);
         if event.checksum().is_some_and(|stored| u32::from_le_bytes(stored) != computed()) {
@@ -257,12 +304,9 @@ impl Reader {
         }
         if kind::GTID.contains(&event.header().event_type_raw()) {
             self.tables.clear();
-            // MariaDB's flags follow the sequence number and the domain.
-            let has_several_events =
-                self.is_mariadb && event.data().get(12).is_some_and(|flags| flags & STANDALONE == 0);
             let gtid = mysql_gtid(event);
             self.lookahead.announced_bytes = gtid.as_ref().map_or(0, GtidEvent::tx_length);
-            return Ok(Some(visit(&Event::Begin { time: logged_time(event, gtid.as_ref()), has_several_events })));
+            return Ok(Some(visit(&Event::Begin(self.begin(event, gtid.as_ref())))));
         }
         Ok(match event.read_data().map_err(Gap::unreadable)? {
             Some(EventData::XidEvent(_)) => Some(visit(&Event::Commit)),
@@ -297,15 +341,6 @@ fn mysql_gtid(event: &events::Event) -> Option<GtidEvent> {
     }
 }
 
-fn logged_time(event: &events::Event, gtid: Option<&GtidEvent>) -> LoggedTime {
-    let exact = gtid.map_or(0, GtidEvent::immediate_commit_timestamp);
-    if exact == 0 {
-        LoggedTime::Second(WallTime(i64::from(event.header().timestamp()) * 1_000_000))
-    } else {
-        LoggedTime::Exact(WallTime(exact.cast_signed()))
-    }
-}
-
 fn gap_for(event_type: u8, is_mariadb: bool) -> Gap {
     match event_type {
         kind::STOP => Gap::new(RESTARTED),
@@ -315,6 +350,18 @@ fn gap_for(event_type: u8, is_mariadb: bool) -> Gap {
         other if kind::COMPRESSED.contains(&other) => state::uncompressed(is_mariadb).into(),
         other => Gap(format!("the binlog has an event of the unknown type {other}")),
     }
+}
+
+/// When the server began a file, in Unix seconds.
+pub(crate) fn created_at(session: Session, file: &str) -> Result<Option<u64>, Failure> {
+    let start = Position { file: file.to_owned(), offset: FIRST_OFFSET };
+    let mut reader = Reader::start(session, &start, u64::MAX, AtEnd::Stop)?;
+    while let Some(event) = reader.dump.next_event()? {
+        if event.header().event_type_raw() == kind::FORMAT {
+            return Ok(Some(event.header().timestamp().into()));
+        }
+    }
+    Ok(None)
 }
 
 /// The size of the log from a position to its end.

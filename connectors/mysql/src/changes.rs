@@ -4,6 +4,7 @@
 //! the view's position to its end, because the view also shows DDL that ran before it locked the tables.
 
 mod keys;
+pub(crate) mod table_times;
 mod touched;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use self::keys::KeyFormat;
+use self::table_times::{LastWrite, TableTimes};
 use self::touched::{KEY_BYTES_MAX, Touched};
 use crate::binlog::cascades::{self, Cascade};
 use crate::binlog::state::LogState;
@@ -24,6 +26,7 @@ use crate::definitions::Definitions;
 use crate::endpoint::Endpoint;
 use crate::failure::{Failure, Side};
 use crate::open::Snapshots;
+use crate::place::identity::Identity;
 use crate::quote;
 use crate::session::Session;
 
@@ -42,6 +45,8 @@ struct Followed {
     key: Result<KeyFormat, &'static str>,
     /// The checksum of its statement.
     definition: String,
+    /// From before the view was opened, and from after it.
+    times: Option<(TableTimes, TableTimes)>,
 }
 
 /// The changes of each followed table.
@@ -50,7 +55,10 @@ type Changes = BTreeMap<String, Touched>;
 /// Plans the increment of one view.
 pub(crate) struct Tracker {
     endpoint: Endpoint,
-    pub(crate) state: LogState,
+    state: LogState,
+    identity: Identity,
+    /// The server's clock after the view was opened, in Unix seconds.
+    time: u64,
     position: Position,
     /// By [`Self::fold`] of their names.
     tables: BTreeMap<String, Followed>,
@@ -69,7 +77,9 @@ impl Tracker {
         classes: &[SourceClass],
     ) -> Result<Self, Gap> {
         let state = LogState::read(&mut snapshots.first)?;
-        if let Some(missing) = state.missing(&mut snapshots.first, &endpoint.database)?.into_iter().next() {
+        if let Some(missing) =
+            state.missing(&mut snapshots.first, &snapshots.place, &endpoint.database)?.into_iter().next()
+        {
             return Err(missing.into());
         }
         let position = Position::of(&snapshots.position).ok_or_else(|| {
@@ -79,13 +89,15 @@ impl Tracker {
         let mut tracker = Self {
             endpoint: endpoint.clone(),
             state,
+            identity: snapshots.place.identity.clone(),
+            time: snapshots.first.unix_time()?,
             position,
             tables: BTreeMap::new(),
             cascades: Vec::new(),
             log_bytes_max: LOG_BYTES_MIN.max(classes.iter().map(|class| class.bytes_estimate).sum()),
             changes: OnceLock::new(),
         };
-        let objects = definitions.tables();
+        let (objects, later) = (definitions.tables(), table_times::read(&mut snapshots.first, &endpoint.database)?);
         let schemas: BTreeMap<_, _> = classes.iter().map(|class| (&class.schema.name, &class.schema)).collect();
         for table in &snapshots.tables {
             if table.kind == TableKind::Base
@@ -94,7 +106,8 @@ impl Tracker {
                 && let Some(schema) = schemas.get(&quote::class_of(&table.name))
             {
                 let (key, definition) = (KeyFormat::of(table, schema), crc32c::crc32c(sql).to_string());
-                tracker.tables.insert(tracker.fold(&table.name), Followed { key, definition });
+                let times = snapshots.times.get(&table.name).copied().zip(later.get(&table.name).copied());
+                tracker.tables.insert(tracker.fold(&table.name), Followed { key, definition, times });
                 tracker.cascades.extend(cascades::into_table(table, sql, &snapshots.tables));
             }
         }
@@ -107,10 +120,11 @@ impl Tracker {
     }
 
     pub(crate) fn stamp(&self, class: &str) -> Stamp {
-        let mut stamp = self.state.identity();
-        stamp.insert(TIME.to_owned(), self.state.time.to_string());
+        let mut stamp = self.identity.to_stamp();
+        stamp.insert(TIME.to_owned(), self.time.to_string());
         let table = self.tables.get(&self.fold(&quote::table_of(class)));
         stamp.extend(table.map(|table| (DEFINITION.to_owned(), table.definition.clone())));
+        stamp.extend(table.and_then(|table| table.times).into_iter().flat_map(|(before, _)| before.to_stamp()));
         stamp
     }
 
@@ -135,7 +149,8 @@ impl Tracker {
         let Some((table, touched)) = self.tables.get(&name).zip(changes.get(&name)) else {
             return read_all("the binlog is used only for InnoDB tables without system versioning");
         };
-        match touched.rescan {
+        let unlogged = table.times.and_then(|(_, after)| after.unlogged_change(baseline.stamp, touched.last_write));
+        match touched.rescan.or(unlogged) {
             _ if baseline.stamp.get(DEFINITION) != Some(&table.definition) => read_all("the definition has changed"),
             Some(reason) => read_all(reason),
             None if touched.keys.is_empty() => ClassChanges::Unchanged,
@@ -145,13 +160,15 @@ impl Tracker {
 
     fn open_log(&self, baseline: &Baseline<'_>) -> Result<Reader, Gap> {
         let time = baseline.stamp.get(TIME).and_then(|time| time.parse().ok());
-        let (from, time) = Position::of(baseline.position)
-            .zip(time)
-            .ok_or_else(|| Gap::new("the previous snapshot has no usable binlog position"))?;
-        self.state.check_same(baseline.stamp)?;
+        let (Some(from), Some(time), Some(earlier)) =
+            (Position::of(baseline.position), time, Identity::of_stamp(baseline.stamp))
+        else {
+            return Err(Gap::new("the previous snapshot has no usable binlog position"));
+        };
+        self.identity.check_continues(&earlier)?;
         let mut session = Session::open_server(&self.endpoint, Side::Source)?;
         // A proxy may have chosen another server for this connection.
-        LogState::read(&mut session)?.check_same(baseline.stamp)?;
+        Identity::read(&mut session)?.check_continues(&earlier)?;
         if binlog::bytes_since(&mut session, &from)?? > self.log_bytes_max {
             return Err(Gap::new(LOG_TOO_LARGE));
         }
@@ -160,15 +177,20 @@ impl Tracker {
 
     fn collect(&self, mut reader: Reader, session: &mut Session, must_end: &dyn Fn() -> bool) -> Result<Changes, Gap> {
         let mut changes: Changes = self.tables.keys().map(|name| (name.clone(), Touched::default())).collect();
-        let (own, mut budget) = (self.fold(&self.endpoint.database), KEY_BYTES_MAX);
+        let (own, mut budget, mut write) = (self.fold(&self.endpoint.database), KEY_BYTES_MAX, LastWrite::Undated);
         let mut visit = |event: &Event<'_>| match event {
             Event::Statement { database, sql } => statements::check(sql, database, &own).map(drop),
-            Event::Begin { .. } | Event::Commit => Ok(()),
+            Event::Begin(begin) => {
+                write = begin.local_time.map_or(LastWrite::Undated, LastWrite::At);
+                Ok(())
+            }
+            Event::Commit => Ok(()),
             Event::Rows { table, rows } => {
                 let name = self.fold(&table.name);
                 if self.fold(&table.database) == own
                     && let Some((followed, touched)) = self.tables.get(&name).zip(changes.get_mut(&name))
                 {
+                    touched.last_write = write;
                     touched.add(&followed.key, table, rows, &mut budget);
                 }
                 Ok(())

@@ -1,16 +1,11 @@
-//! Reads the metadata of a snapshot: its binlog position, the server's clock, and replication lag.
+//! Reads the metadata of a snapshot: its binlog position, the server's clock, and the tables that it does not cover.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use strongroom_connector::caveat::Caveat;
 use strongroom_connector::server_clock::ServerClock;
 use strongroom_connector::source::{Finding, SourceError};
-use strongroom_core::error::Code;
 
 use crate::catalog::Table;
-use crate::endpoint::Endpoint;
-use crate::grants::Account;
 use crate::quote;
 use crate::session::Session;
 
@@ -76,54 +71,6 @@ pub(crate) fn settled_xa_commits(session: &mut Session) -> Result<Option<u64>, S
 /// Adds the server's time and clock offset to a position.
 pub(crate) fn measure_clock(session: &mut Session, position: &mut BTreeMap<String, String>) -> Result<(), SourceError> {
     Ok(ServerClock::measure(position, || session.value("SELECT CONCAT(UTC_TIMESTAMP(6), '+00')"))?)
-}
-
-/// Reports the lag of a replica, and refuses one that exceeds `limit`.
-pub(crate) fn replication_lag(
-    session: &mut Session,
-    endpoint: &Endpoint,
-    limit: Option<Duration>,
-) -> Result<Option<Finding>, SourceError> {
-    let Some(channels) = session.optional_rows("SHOW REPLICA STATUS")? else {
-        if limit.is_none() && !may_be_replica(session)? {
-            return Ok(None);
-        }
-        let (needed, login) = (session.server.replica_privilege(), Account::current(session)?);
-        let message = format!(
-            "that the data is current, because the server may be a replica and the login can't see its replication lag. \
-             Run: GRANT {needed} ON *.* TO {login};"
-        );
-        return Ok(Some(Caveat::NotConfirmed.finding(&endpoint.database, message)));
-    };
-    let lags = channels
-        .iter()
-        .map(|row| row.number::<u64>(row.position(&["Seconds_Behind_Source", "Seconds_Behind_Master"])?));
-    let (lag, message) = match lags.collect::<Option<Vec<u64>>>().map(|lags| lags.into_iter().max()) {
-        Some(None) => return Ok(None),
-        Some(Some(lag)) => (Some(lag), format!("is a replica that is {lag} s behind its source")),
-        None => (None, "is a replica whose replication is stopped, so its data may be old".to_owned()),
-    };
-    if limit.is_some_and(|limit| lag.is_none_or(|lag| lag > limit.as_secs())) {
-        return Err(SourceError::engine(Code::SourceBehind, endpoint.to_string(), format!("it {message}")));
-    }
-    Ok(Some(if lag.is_some() {
-        Finding::note(&endpoint.database, message)
-    } else {
-        let message =
-            format!("that the data is current: it {message}. See SHOW REPLICA STATUS, then run START REPLICA");
-        Caveat::NotConfirmed.finding(&endpoint.database, message)
-    }))
-}
-
-/// Judges by settings that every login may read.
-fn may_be_replica(session: &mut Session) -> Result<bool, SourceError> {
-    let has_replicated = if session.server.is_mariadb {
-        "@@global.gtid_slave_pos <> ''"
-    } else {
-        "@@server_id <> 1 OR GTID_SUBTRACT(@@global.gtid_executed, CONCAT(@@server_uuid, ':1-9223372036854775806')) <> ''"
-    };
-    let rows = session.optional_rows(&format!("SELECT CONCAT(@@read_only) NOT IN ('0', 'OFF') OR {has_replicated}"))?;
-    Ok(rows.is_none_or(|rows| rows.iter().any(|row| row.text(0) == "1")))
 }
 
 /// Reports the tables that a snapshot does not cover in full.

@@ -43,7 +43,7 @@ impl Monitor {
             return Ok(Some(format!("{} (connection {})", row.text(0), row.text(1))));
         }
         // That list needs PROCESS, and misses sessions in another database. A query of our own waits as theirs do.
-        let now: u64 = session.value("SELECT UNIX_TIMESTAMP()")?.parse().unwrap_or(0);
+        let now = session.unix_time()?;
         if now.abs_diff(*self.probed_at.get_or_insert(now)) < PROBE_INTERVAL {
             return Ok(None);
         }

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! Neither server can share a snapshot between connections, so they start theirs while no transaction can commit. If
-//! that is not permitted, or would make the application wait, a single connection reads everything.
+//! that is not permitted, or would make the application wait, a single connection reads everything. The server's place is
+//! read first, so that a replica or Galera node has caught up before the snapshots start.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,14 +18,19 @@ use strongroom_connector::view_time;
 use strongroom_core::error::Code;
 
 use crate::catalog::{self, Table};
+use crate::changes::table_times::{self, TableTimes};
 use crate::endpoint::Endpoint;
 use crate::failure::Side;
-use crate::metadata;
 use crate::options::MysqlOptions;
+use crate::place::Place;
+use crate::place::currency::Currency;
 use crate::session::{Session, pause};
 use crate::staged::Names;
+use crate::{metadata, quiet_start};
 
 const ATTEMPTS: u32 = 4;
+
+const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY";
 
 /// The pause before the second attempt; it doubles with each further one.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -46,7 +52,10 @@ pub(crate) enum Purpose {
 pub(crate) struct Snapshots {
     pub(crate) first: Session,
     pub(crate) others: Vec<Session>,
+    pub(crate) place: Place,
     pub(crate) position: BTreeMap<String, String>,
+    /// For a backup: from just before the snapshots, by table.
+    pub(crate) times: BTreeMap<String, TableTimes>,
     /// Why the binlog position is not exact, if that is known.
     pub(crate) inexact: Option<String>,
     pub(crate) tables: Vec<Table>,
@@ -74,7 +83,7 @@ pub(crate) fn start(
     purpose: Purpose,
     names: &Names,
 ) -> Result<Snapshots, SourceError> {
-    let mut first = Session::open(endpoint, Side::Source)?;
+    let (mut first, place, mut findings) = connect(endpoint, options, purpose)?;
     let mut listed = catalog::list(&mut first, &endpoint.database)?;
     listed.retain(|table| names.covers(&table.name));
     let is_large = listed.iter().map(|table| table.bytes_estimate).sum::<u64>() > options.part_bytes;
@@ -83,7 +92,11 @@ pub(crate) fn start(
     // MariaDB reports a snapshot's binlog position without a lock.
     let needs_position =
         purpose == Purpose::Backup && !first.server.is_mariadb && first.value("SELECT @@log_bin")? == "1";
-    let (mut findings, mut blocker, mut inexact) = (Vec::new(), None, None);
+    let (mut times, mut blocker, mut inexact) = (BTreeMap::new(), None, None);
+    if purpose == Purpose::Backup {
+        first.set_lock_wait(options.lock_wait)?;
+        times = table_times::read(&mut first, &endpoint.database)?;
+    }
     if purpose != Purpose::Verification && (needs_position || !others.is_empty()) {
         match block_commits(endpoint)? {
             Ok(session) => blocker = Some(session),
@@ -97,13 +110,18 @@ pub(crate) fn start(
         }
     }
     let xa_before = if first.server.is_mariadb { metadata::settled_xa_commits(&mut first)? } else { None };
-    let begin = |session: &mut Session| session.execute("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY");
-    let (started, interval) = view_time::timed(|| std::iter::once(&mut first).chain(&mut others).try_for_each(begin));
-    started?;
-    let mut position = BTreeMap::new();
-    if !first.server.is_mariadb {
-        position = metadata::current_position(&mut first, blocker.is_some())?;
-    }
+    let mut begin = |first: &mut Session| -> Result<_, SourceError> {
+        let (started, interval) = view_time::timed(|| {
+            first.execute(BEGIN).and_then(|()| others.iter_mut().try_for_each(|other| other.execute(BEGIN)))
+        });
+        Ok(started.map(|()| interval)?)
+    };
+    let quiet = if needs_position && blocker.is_none() { quiet_start::attempt(&mut first, &mut begin)? } else { None };
+    let (interval, mut position) = match quiet {
+        Some(started) => (started.result, started.position),
+        None if first.server.is_mariadb => (begin(&mut first)?, BTreeMap::new()),
+        None => (begin(&mut first)?, metadata::current_position(&mut first, blocker.is_some())?),
+    };
     if let Some(mut blocker) = blocker {
         // If this fails, the block ended early and the snapshots may differ.
         blocker.execute(if blocker.server.is_mariadb { "BACKUP STAGE END" } else { "UNLOCK TABLES" })?;
@@ -128,7 +146,28 @@ pub(crate) fn start(
     for (table, probed) in tables.iter_mut().zip(listed) {
         table.fault = probed.fault;
     }
-    Ok(Snapshots { first, others, position, inexact, tables, findings })
+    Ok(Snapshots { first, others, place, position, times, inexact, tables, findings })
+}
+
+/// The first connection, its server's place, and findings on whether that server is current.
+fn connect(
+    endpoint: &Endpoint,
+    options: &MysqlOptions,
+    purpose: Purpose,
+) -> Result<(Session, Place, Vec<Finding>), SourceError> {
+    let mut session = Session::open(endpoint, Side::Source)?;
+    let mut place = Place::read(&mut session)?;
+    if purpose == Purpose::Verification {
+        return Ok((session, place, Vec::new()));
+    }
+    let (currency, limit) = (Currency::check(&mut session, &place)?, options.replica_lag_max);
+    currency.enforce(limit, endpoint)?;
+    if !session.is_open() {
+        session = Session::open(endpoint, Side::Source)?;
+        place = Place::read(&mut session)?;
+    }
+    let findings = [currency.finding(limit, &endpoint.database), place.role.filter_finding(&endpoint.database)];
+    Ok((session, place, findings.into_iter().flatten().collect()))
 }
 
 /// A connection that blocks all commits, or the reason why there is none.
@@ -141,8 +180,9 @@ fn block_commits(endpoint: &Endpoint) -> Result<Result<Session, String>, SourceE
         "BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT"
     } else {
         // A flush waits for running queries, and new ones on their tables wait behind it even after it has timed out.
-        let sql =
-            "SELECT COUNT(*) FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > 1";
+        // A replica's idle appliers are listed as queries without a statement.
+        let sql = "SELECT COUNT(*) FROM information_schema.processlist \
+                   WHERE command IN ('Query', 'Execute') AND time > 1 AND info IS NOT NULL";
         if session.value(sql)? != "0" {
             return Ok(Err("a long query is running".to_owned()));
         }

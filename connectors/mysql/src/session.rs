@@ -2,6 +2,7 @@
 //!
 //! Each session has its own single-threaded runtime, so no row crosses threads.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
@@ -171,6 +172,17 @@ impl Session {
     /// The first column of the first row; empty if there is none.
     pub(crate) fn value(&mut self, sql: &str) -> Result<String, Failure> {
         Ok(self.rows(sql)?.first().map(|row| row.text(0)).unwrap_or_default())
+    }
+
+    /// Those of these global variables that the server has.
+    pub(crate) fn variables(&mut self, names: &[&str]) -> Result<BTreeMap<String, String>, Failure> {
+        let rows = self.rows(&format!("SHOW GLOBAL VARIABLES WHERE variable_name IN ('{}')", names.join("', '")))?;
+        Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
+    }
+
+    /// The server's clock, in Unix seconds.
+    pub(crate) fn unix_time(&mut self) -> Result<u64, Failure> {
+        Ok(self.value("SELECT UNIX_TIMESTAMP()")?.parse().unwrap_or(0))
     }
 
     /// The warnings of the last statement, by number and message.

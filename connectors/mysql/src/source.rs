@@ -103,8 +103,8 @@ impl MysqlSource {
         } else {
             Err(Gap::new("the view is not for a backup"))
         };
-        if let Ok(tracker) = &tracker {
-            Base::record(&mut snapshots.first, &tracker.state, table_checksum, &mut facts.position)?;
+        if tracker.is_ok() {
+            Base::record(&mut snapshots.first, &snapshots.place.identity, table_checksum, &mut facts.position)?;
         }
         Ok(MysqlView {
             endpoint: self.endpoint.clone(),
@@ -127,7 +127,7 @@ impl MysqlSource {
         options: &CaptureOptions,
         facts: &mut SourceMetadata,
     ) -> Result<(Definitions, u32), SourceError> {
-        let (Snapshots { first, tables, .. }, database) = (snapshots, &self.endpoint.database);
+        let (Snapshots { first, tables, place, .. }, database) = (snapshots, &self.endpoint.database);
         marker::refuse(first, &self.endpoint)?;
         metadata::measure_clock(first, &mut facts.position)?;
         let (mut definitions, findings) = definitions::read(first, tables, |name| self.names.covers(name))?;
@@ -141,7 +141,7 @@ impl MysqlSource {
             facts.findings.extend(privileges.recommendation(database, &first.server));
         }
         facts.findings.extend(metadata::table_findings(database, tables));
-        facts.findings.extend(metadata::replication_lag(first, &self.endpoint, self.options.replica_lag_max)?);
+        facts.findings.extend(place.galera.iter().flat_map(|galera| galera.source_findings(tables)));
         for table in tables.iter_mut().filter(|table| table.has_rows()) {
             let is_defined = definitions.objects.iter().any(|it| it.kind.holds_data() && it.name == table.name);
             table.fault = (!is_defined).then(|| "its definition can't be read".to_owned());

@@ -1,7 +1,17 @@
-//! Replay performs the foreign key actions that the binlog omits.
+//! The journal of MySQL and MariaDB: the foreign key actions that the binlog omits, replicas, switchovers and Galera.
+
+use serde_json::Value;
+use strongroom_core::time::WallTime;
+use strongroom_platform::clock::{Clock as _, SystemClock};
+use strongroom_testkit::forwarder::Forwarder;
+use strongroom_testkit::mysql::replication::Pair;
+use strongroom_testkit::mysql::{installations, loopback_url};
 
 use super::database::Database;
-use super::fixture::Continuous;
+use super::fixture::{Continuous, distant_time};
+use crate::harness::Place;
+use crate::mysql::room_with_source;
+use crate::up::{Running, wait_for};
 
 const SCRIPT: &str = "CREATE TABLE site (id int AUTO_INCREMENT PRIMARY KEY, serial int UNIQUE);
     CREATE TABLE rack (site int, n int, PRIMARY KEY (site, n),
@@ -45,5 +55,147 @@ fn slow_cascades_and_counters_are_restored_in_a_cluster() {
         // The agent's own connection is not a replica.
         let plan = it.run(&format!("restore cmdb@latest --replace --plan --to {}", it.database.url("back"))).done();
         assert!(format!("{}{}", plan.out, plan.err).contains("sees no replica"), "{}{}", plan.out, plan.err);
+    }
+}
+
+const HOSTS: &str = "CREATE TABLE host (name varchar(20) PRIMARY KEY)";
+
+/// A running room whose continuous source `cmdb` is one of several servers.
+struct Room {
+    _running: Running,
+    place: Place,
+}
+
+impl Room {
+    fn up(url: &str) -> Self {
+        let place = room_with_source(url);
+        place.run(&["source", "set", "cmdb", "--continuous", "--at", &distant_time()]).done();
+        let room = Self { _running: Running::up(&place), place };
+        room.sync();
+        room
+    }
+
+    fn status(&self) -> Value {
+        serde_json::from_str(self.place.run(&["status", "--json"]).out.lines().next().unwrap_or("{}")).unwrap()
+    }
+
+    fn recoverable_until(&self) -> Option<WallTime> {
+        WallTime::parse(self.status()["sources"][0]["journal"]["recoverable_until"].as_str()?)
+    }
+
+    fn wait_until_recoverable(&self, time: WallTime) {
+        wait_for(&self.place, "the recovery point to advance", || self.recoverable_until() >= Some(time));
+    }
+
+    /// Waits until the present is recoverable, and returns it as a selector's suffix.
+    fn sync(&self) -> String {
+        let now = SystemClock.wall();
+        self.wait_until_recoverable(now);
+        now.to_rfc3339()
+    }
+
+    /// Waits until the agent has logged this cause, and `status` shows the journal as stalled.
+    fn wait_until_stalled(&self, cause: &str) {
+        let is_logged = || std::fs::read_to_string(self.place.path("up.log")).unwrap().contains(cause);
+        wait_for(&self.place, cause, || is_logged() && self.status()["sources"][0]["journal"]["state"] == "stalled");
+    }
+
+    #[track_caller]
+    fn hosts_at(&self, point: &str) -> Vec<String> {
+        let export = self.place.run(&["export", &format!("cmdb@at:{point}"), "--format=csv", "--class=host"]).done();
+        let mut names: Vec<String> = export.out.lines().skip(1).map(str::to_owned).collect();
+        names.sort();
+        names
+    }
+}
+
+#[test]
+fn slow_a_switchover_is_a_gap_and_the_points_before_it_remain() {
+    for installation in installations("a_switchover_is_a_gap_and_the_points_before_it_remain") {
+        let mut pair = Pair::start(&installation);
+        pair.primary.server.create("cmdb", HOSTS);
+        let address = Forwarder::to(pair.primary.port);
+        let room = Room::up(&loopback_url(address.port(), "cmdb"));
+        pair.primary.server.query("cmdb", "INSERT INTO host VALUES ('a')");
+        let before = room.sync();
+
+        // The former primary is read-only and gets no more commits, so no mark after the switchover is true.
+        pair.primary.server.query("cmdb", "SET GLOBAL read_only = 1");
+        pair.catch_up();
+        pair.promote();
+        address.point_at(pair.primary.port);
+        pair.primary.server.query("cmdb", "INSERT INTO host VALUES ('b')");
+        room.sync();
+        assert_eq!(room.hosts_at("latest"), ["a", "b"]);
+        assert_eq!(room.hosts_at(&before), ["a"]);
+        assert!(room.place.run(&["log", "cmdb"]).done().out.contains("another server"));
+
+        // Nothing announces this move.
+        pair.reseed("cmdb");
+        pair.promote();
+        address.point_at(pair.primary.port);
+        pair.primary.server.query("cmdb", "INSERT INTO host VALUES ('c')");
+        let export = ["export", "cmdb@at:latest", "--format=csv", "--class=host"];
+        wait_for(&room.place, "the new primary's row", || room.place.run(&export).out.lines().any(|name| name == "c"));
+    }
+}
+
+#[test]
+fn slow_a_stopped_or_lagging_replica_holds_the_recovery_point_back() {
+    for installation in installations("a_stopped_or_lagging_replica_holds_the_recovery_point_back") {
+        let pair = Pair::start(&installation);
+        let (primary, replica) = (&pair.primary.server, &pair.replica.server);
+        primary.create("cmdb", HOSTS);
+        pair.catch_up();
+        let room = Room::up(&replica.url("cmdb"));
+
+        pair.pause();
+        primary.query("cmdb", "INSERT INTO host VALUES ('a'); DO SLEEP(1.1)");
+        let committed = SystemClock.wall();
+        room.wait_until_stalled("replication is stopped");
+        assert!(room.recoverable_until() < Some(committed));
+        pair.resume();
+        room.sync();
+        // The replica applied the row later, and it still has the primary's time.
+        assert_eq!(room.hosts_at(&committed.to_rfc3339()), ["a"]);
+
+        let delay =
+            "STOP REPLICA; CHANGE /*M! MASTER TO master_delay */ /*!80000 REPLICATION SOURCE TO source_delay */ = 10";
+        replica.query("mysql", delay);
+        pair.resume();
+        primary.query("cmdb", "INSERT INTO host VALUES ('b')");
+        room.sync();
+        assert_eq!(room.hosts_at("latest"), ["a", "b"]);
+    }
+}
+
+mod galera {
+    use strongroom_testkit::mysql::galera::clusters;
+
+    use super::*;
+
+    #[test]
+    fn slow_the_journal_has_the_writes_of_all_nodes_and_waits_for_a_paused_one() {
+        for cluster in clusters("the_journal_has_the_writes_of_all_nodes_and_waits_for_a_paused_one") {
+            let [first, followed, _] = &cluster.nodes;
+            first.server.create("cmdb", HOSTS);
+            followed.query("cmdb", "DO 1");
+            let room = Room::up(&followed.server.url("cmdb"));
+            for (node, name) in cluster.nodes.iter().zip(["a", "b", "c"]) {
+                node.query("cmdb", &format!("INSERT INTO host VALUES ('{name}')"));
+            }
+            let before = room.sync();
+
+            let pause = followed.pause();
+            first.query("cmdb", "INSERT INTO host VALUES ('d')");
+            let committed = SystemClock.wall();
+            room.wait_until_stalled("Galera node is paused");
+            assert!(room.recoverable_until() < Some(committed));
+            drop(pause);
+            room.sync();
+            assert_eq!(room.hosts_at("latest"), ["a", "b", "c", "d"]);
+            assert_eq!(room.hosts_at(&before), ["a", "b", "c"]);
+            assert_eq!(room.place.snapshots().len(), 1);
+        }
     }
 }

@@ -22,7 +22,8 @@ fn slow_a_mysql_agent_reads_the_binlog_and_its_audit_reaches_status() {
         site.wait_for("cmdb", 1);
         let run = |line: &str| site.daemons.ask(&line.split(' ').collect::<Vec<_>>());
 
-        server.query("cmdb", "INSERT INTO device VALUES (2); SET sql_log_bin = 0; INSERT INTO device VALUES (3)");
+        server.query("cmdb", "SET sql_log_bin = 0; INSERT INTO device VALUES (3)");
+        server.query("cmdb", "INSERT INTO device VALUES (2)");
         assert_prints(&run("backup cmdb --key=keys/DE.key").done(), &["binlog, 1 record read"]);
         run("backup cmdb --full-scan").done();
         assert_prints(&run("status --json"), &["changes_missed"]);

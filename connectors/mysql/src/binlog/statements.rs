@@ -1,7 +1,7 @@
 //! Decides whether a logged statement may have changed a database.
 
 use super::{Gap, STATEMENT, XA};
-use crate::lexer::{Token, TokenKind, tokens};
+use crate::lexer::{Token, TokenKind, find, tokens};
 
 /// The first words of statements that change no application data.
 const HARMLESS: [&str; 12] = [
@@ -24,6 +24,15 @@ const DDL: [&str; 7] = ["CREATE", "ALTER", "DROP", "RENAME", "TRUNCATE", "OPTIMI
 
 /// The first of these words in DDL is the kind of its object.
 const OBJECTS: [&str; 8] = ["DATABASE", "SCHEMA", "TABLE", "VIEW", "TRIGGER", "FUNCTION", "PROCEDURE", "EVENT"];
+
+/// How Amazon RDS starts its writes to its own tables, which it logs as statements in any binlog format.
+const RDS_WRITES: [&str; 3] = ["INSERT INTO", "DELETE FROM", "UPDATE"];
+
+/// The words that may follow the table of such a write. Any other could add a table.
+const RDS_CLAUSES: [&str; 4] = ["(", "VALUES", "SET", "WHERE"];
+
+/// The words that may precede a parenthesis in it. Any other could be a function that writes.
+const RDS_CALLS: [&str; 5] = ["VALUES", "IN", "WHERE", "AND", "NOW"];
 
 /// How much of a statement is searched for its first words.
 const HEAD_BYTES: usize = 4096;
@@ -56,7 +65,7 @@ pub(crate) fn check(sql: &[u8], default: &[u8], database: &str) -> Result<Effect
     if let Some((_, effect)) = TRANSACTION_CONTROL.iter().find(|(words, _)| starts_with(&head, words)) {
         return Ok(*effect);
     }
-    if HARMLESS.iter().any(|words| starts_with(&head, words)) {
+    if HARMLESS.iter().any(|words| starts_with(&head, words)) || is_rds_housekeeping(sql, &head) {
         return Ok(Effect::Standalone);
     }
     let Some(verb) = DDL.into_iter().find(|verb| starts_with(&head, verb)) else {
@@ -79,6 +88,28 @@ pub(crate) fn check(sql: &[u8], default: &[u8], database: &str) -> Result<Effect
         return Err(Gap(format!("the binlog has DDL ({verb}) that may concern the database")));
     }
     Ok(Effect::Standalone)
+}
+
+/// Whether a statement writes constants to one table `mysql.rds_*`, and can't do anything else.
+fn is_rds_housekeeping(sql: &[u8], head: &[Token<'_>]) -> bool {
+    // RDS for MariaDB limits the run time of these statements.
+    let prefix = if starts_with(head, "SET STATEMENT") { find(head, &["FOR"]).map_or(0, |at| at + 1) } else { 0 };
+    let statement = head.get(prefix..).unwrap_or_default();
+    let verb = RDS_WRITES.iter().find(|words| starts_with(statement, words));
+    let Some([database, dot, table, rest @ ..]) = verb.and_then(|verb| statement.get(verb.split(' ').count()..)) else {
+        return false;
+    };
+    let is_call = |pair: &[Token<'_>]| matches!(pair, [name, open] if open.is("(") && name.kind != TokenKind::Symbol && !RDS_CALLS.iter().any(|it| name.is(it)));
+    let is_qualified = |token: &Token<'_>| token.is(".");
+    sql.len() <= HEAD_BYTES
+        && !sql.contains(&b'\\')
+        && database.text() == "mysql"
+        && dot.is(".")
+        && table.text().starts_with("rds_")
+        && rest.first().is_none_or(|next| RDS_CLAUSES.iter().any(|word| next.is(word)))
+        && !rest.windows(2).any(is_call)
+        && !rest.iter().any(is_qualified)
+        && !mentions(sql, "SELECT")
 }
 
 fn starts_with(tokens: &[Token<'_>], words: &str) -> bool {
@@ -152,6 +183,12 @@ mod tests {
             ("other", "CREATE VIEW v AS SELECT `table` FROM cmdb.t", true),
             ("other", "CREATE DEFINER=`a`@`%` PROCEDURE cmdb.p() DO 1", false),
             ("other", "CREATE INDEX event ON cmdb.t (a)", false),
+            ("", "INSERT INTO mysql.rds_heartbeat2(id, value) values (1,17) ON DUPLICATE KEY UPDATE value = 17", true),
+            ("", "SET STATEMENT max_statement_time=60 FOR DELETE FROM mysql.rds_sysinfo where name = 'a.b'", true),
+            ("cmdb", "INSERT INTO mysql.rds_heartbeat2 VALUES (1, f())", false),
+            ("cmdb", "DELETE FROM mysql.rds_sysinfo, t USING mysql.rds_sysinfo JOIN t", false),
+            ("cmdb", "UPDATE mysql.rds_sysinfo JOIN t SET a = 1", false),
+            ("cmdb", "INSERT INTO cmdb.rds_heartbeat2 VALUES (1, 1)", false),
             ("", "", false),
         ] {
             assert_eq!(check(sql.as_bytes(), default.as_bytes(), "cmdb").is_ok(), passes, "{sql}");

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use mysql_async::binlog::events::RowsEventData;
 
 use super::keys::{Key, KeyFormat};
+use super::table_times::LastWrite;
 use crate::binlog::cascades::Writes;
 use crate::binlog::images::{Cell, PARTIAL_JSON, RowChange, TableMap};
 
@@ -26,6 +27,7 @@ pub(super) struct Touched {
     /// Why the keys do not suffice.
     pub(super) rescan: Option<&'static str>,
     pub(super) writes: Writes,
+    pub(super) last_write: LastWrite,
 }
 
 impl Touched {

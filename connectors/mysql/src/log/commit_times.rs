@@ -2,6 +2,7 @@
 //!
 //! MariaDB logs only the second in which the committing statement began, which may be long before the commit. That gives
 //! a lower bound. The only upper bound is the time at which the reader first saw the transaction in the log.
+//! On a replica, both bounds concern the commit on the primary.
 
 use strongroom_connector::server_clock::ServerClock;
 use strongroom_core::time::WallTime;
@@ -11,10 +12,15 @@ use crate::binlog::LoggedTime;
 
 const SECOND_US: i64 = 1_000_000;
 
-/// Everything that was committed by `time` precedes `end`, and everything before `end` was committed by `finished`.
+/// On a replica that is further behind, a commit's logged second is a better estimate than its arrival.
+const LAG_US_MAX: u64 = 4_000_000;
+
+/// Everything that was committed by `complete` precedes `end`, and everything before `end` was committed by `finished`.
 #[derive(Clone, Copy)]
 pub(super) struct Sample {
     pub(super) time: WallTime,
+    /// Equal to `time`, unless the server receives commits from another one.
+    pub(super) complete: WallTime,
     pub(super) finished: WallTime,
     pub(super) clock: ServerClock,
     pub(super) end: Position,
@@ -55,17 +61,24 @@ impl CommitTimes {
         let (seen, latest) = if position <= self.sample.end {
             (self.sample.time, self.sample.finished)
         } else {
-            self.earliest = self.earliest.max(self.sample.time);
+            self.earliest = self.earliest.max(self.sample.complete);
             let arrived = on_server(self.sample.clock, arrived).max(self.sample.time);
             (arrived, arrived)
         };
         (self.earliest, self.open) = match logged {
             LoggedTime::Exact(time) => (time.min(seen), (time, 0)),
-            LoggedTime::Second(second) => {
-                // A second in the future was set by the session, or by a replica's source.
-                let earliest = if second > latest { self.earliest } else { self.earliest.max(second) }.min(seen);
+            LoggedTime::Second(second) | LoggedTime::SecondOnPrimary(second) => {
+                let earliest = match logged {
+                    // A second in the future was set by the session, or by a replica's source.
+                    _ if second > latest => self.earliest,
+                    // The snapshot may have been taken while the replica lagged.
+                    LoggedTime::SecondOnPrimary(_) => second,
+                    _ => self.earliest.max(second),
+                }
+                .min(seen);
                 let end_of_second = WallTime(earliest.0 - earliest.0 % SECOND_US + SECOND_US - 1);
-                let time = if position <= self.backlog_end { end_of_second.min(seen) } else { seen };
+                let is_lagging = self.sample.time.0.abs_diff(self.sample.complete.0) > LAG_US_MAX;
+                let time = if position <= self.backlog_end || is_lagging { end_of_second.min(seen) } else { seen };
                 (earliest, (time, time.0.abs_diff(earliest.0).max(time.0.abs_diff(latest.0))))
             }
         };
@@ -104,7 +117,8 @@ mod tests {
     }
 
     const fn sample(time: i64, end: u64) -> Sample {
-        Sample { time: WallTime(time), finished: WallTime(time), clock: CLOCK, end: Position(end) }
+        let time = WallTime(time);
+        Sample { time, complete: time, finished: time, clock: CLOCK, end: Position(end) }
     }
 
     const fn logged(began: i64) -> LoggedTime {
@@ -134,6 +148,16 @@ mod tests {
                 prop_assert!((time - error..=time).contains(&committed) && error <= pause + delay);
             }
         }
+    }
+
+    #[test]
+    fn a_lagging_replica_keeps_the_primarys_second_and_bounds_the_rest() {
+        let (committed, now) = (60 * SECOND_US, 3600 * SECOND_US);
+        let lagging = Sample { complete: WallTime(committed - SECOND_US), ..sample(now, 0) };
+        let mut times = CommitTimes::new(lagging, on_host(now), WallTime(now));
+        times.begin(LoggedTime::SecondOnPrimary(WallTime(committed)), Position(1), on_host(now));
+        assert_eq!(times.commit().0 / SECOND_US, 60);
+        assert_eq!(times.mark(lagging.complete), now.abs_diff(committed + SECOND_US - 1));
     }
 
     #[test]

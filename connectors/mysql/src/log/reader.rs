@@ -1,59 +1,28 @@
 //! Follows the binlog, dates its transactions, and confirms them with marks.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mysql_async::binlog::events::Event;
-use strongroom_connector::log::LogReader;
-use strongroom_connector::server_clock::ServerClock;
+use strongroom_connector::log::{Bookmark, LogReader};
 use strongroom_connector::source::SourceError;
-use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_journal::{Coverage, Entry, Gap, Mark, Position, TransactionId};
 use strongroom_platform::clock::{Clock as _, SystemClock};
 
 use super::base::Base;
-use super::commit_times::{CommitTimes, Sample, on_server};
+use super::commit_times::{CommitTimes, Sample};
+use super::probe::Probe;
+use super::trail::Trail;
 use super::transactions::Transactions;
-use crate::binlog::state::LogState;
 use crate::binlog::{self, Reader};
-use crate::endpoint::Endpoint;
 use crate::failure::number;
-use crate::metadata;
-use crate::session::{BINLOG_TIMEOUT, Session};
+use crate::session::BINLOG_TIMEOUT;
 
-/// A second connection, which asks for the server's time, the end of its log and the types of events.
-///
-/// It never runs `SHOW STATUS`, which on MariaDB can falsify the position that a concurrent snapshot reads.
-pub(super) struct Probe {
-    pub(super) session: Session,
-    pub(super) state: LogState,
-    pub(super) endpoint: Endpoint,
-    pub(super) lag_max: Option<Duration>,
-}
-
-impl Probe {
-    fn sample(&mut self) -> Result<Sample, SourceError> {
-        if self.lag_max.is_some() {
-            metadata::replication_lag(&mut self.session, &self.endpoint, self.lag_max)?;
-        }
-        let mut measured = BTreeMap::new();
-        metadata::measure_clock(&mut self.session, &mut measured)?;
-        match (
-            ServerClock::reported_time(&measured),
-            ServerClock::of(&measured),
-            binlog::Position::end(&mut self.session)?,
-        ) {
-            (Some(time), Some(clock), Some(end)) => {
-                Ok(Sample { time, finished: on_server(clock, SystemClock.wall()), clock, end: end.numbered() })
-            }
-            _ => Err(self.lost("the server reports no time or no binlog position")),
-        }
-    }
-
-    fn lost(&self, message: &str) -> SourceError {
-        SourceError::engine(Code::SourceLost, self.endpoint.to_string(), message)
-    }
+/// What a reader continues from.
+pub(super) struct Start {
+    pub(super) base: Base,
+    pub(super) sample: Sample,
+    pub(super) trail: Trail,
 }
 
 /// The [`LogReader`] for MySQL and MariaDB.
@@ -62,6 +31,7 @@ pub(super) struct BinlogReader {
     probe: Probe,
     transactions: Transactions,
     times: CommitTimes,
+    trail: Trail,
     is_mark_requested: bool,
     /// See [`Base::locked_at`].
     locked_at: Position,
@@ -72,23 +42,19 @@ pub(super) struct BinlogReader {
 }
 
 impl BinlogReader {
-    pub(super) fn new(
-        log: Reader,
-        mut probe: Probe,
-        transactions: Transactions,
-        base: &Base,
-    ) -> Result<Self, SourceError> {
-        let times = CommitTimes::new(probe.sample()?, base.view_requested, base.time);
-        Ok(Self {
+    pub(super) fn new(log: Reader, probe: Probe, transactions: Transactions, start: Start) -> Self {
+        let Start { base, sample, trail } = start;
+        Self {
             log,
             probe,
             transactions,
-            times,
+            times: CommitTimes::new(sample, base.view_requested, base.time),
+            trail,
             is_mark_requested: false,
             locked_at: base.locked_at,
             boundary_bytes: 0,
             stalled: Duration::ZERO,
-        })
+        }
     }
 
     fn is_behind(&self) -> bool {
@@ -97,9 +63,13 @@ impl BinlogReader {
 
     fn pending(&mut self) -> Option<Entry> {
         if self.transactions.entries.is_empty() && self.is_mark_requested && !self.is_behind() {
-            self.mark(self.times.sample.time);
+            self.mark(self.times.sample.complete);
         }
-        self.transactions.entries.pop_front()
+        let entry = self.transactions.entries.pop_front();
+        if let Some(Entry::Commit(commit)) = entry {
+            self.trail.push(commit, self.transactions.committed.take());
+        }
+        entry
     }
 
     /// DDL is in the log, so a mark needs no look at the catalog.
@@ -121,7 +91,7 @@ impl BinlogReader {
                 self.stalled = Duration::ZERO;
                 if let Err(gap) = self.interpret(&event) {
                     self.interrupt(gap);
-                } else if let Err(gap) = self.log.check_next(&mut self.probe.session)? {
+                } else if let Err(gap) = self.log.check_next(&mut self.probe.connection.session)? {
                     self.interrupt(Gap::new(gap.0));
                 }
             }
@@ -189,15 +159,25 @@ impl LogReader for BinlogReader {
     }
 
     fn request_mark(&mut self) -> Result<(), SourceError> {
-        let sample = self.probe.sample()?;
-        if sample.end < self.transactions.boundary {
-            self.lose(binlog::Gap::new(binlog::RESET));
-        } else if let Some(missing) = self.probe.state.unlogged_replication(&mut self.probe.session)? {
-            self.lose(missing.into());
-        } else {
-            (self.times.sample, self.is_mark_requested) = (sample, true);
+        match self.probe.sample()? {
+            Err(gap) => self.lose(gap),
+            Ok(sample) if sample.end < self.transactions.boundary => self.lose(binlog::Gap::new(binlog::RESET)),
+            Ok(mut sample) => {
+                // A replica's lag estimate jumps, but what it had before is still there.
+                if sample.complete < sample.time {
+                    sample.complete = sample.complete.max(self.times.sample.complete).min(sample.time);
+                }
+                (self.times.sample, self.is_mark_requested) = (sample, true);
+            }
         }
         Ok(())
+    }
+
+    fn bookmark(&self) -> Bookmark {
+        let mut bookmark = Bookmark::default();
+        (bookmark.place, bookmark.evidence) =
+            (self.probe.connection.place.identity.to_position(), self.trail.to_evidence());
+        bookmark
     }
 
     fn acknowledge(&mut self, _position: Position) -> Result<(), SourceError> {

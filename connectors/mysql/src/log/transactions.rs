@@ -7,7 +7,8 @@ use strongroom_journal::{Commit, Entry, Gap, Position, TransactionId};
 
 use super::tables::Tables;
 use crate::binlog::statements::{self, Effect};
-use crate::binlog::{Event, LoggedTime};
+use crate::binlog::{Begin, Event, LoggedTime};
+use crate::place::gtid::Gtid;
 
 const UNBALANCED: &str = "the binlog has a transaction without a beginning or an end";
 const ROLLED_BACK: &str = "the binlog has rows that were rolled back";
@@ -15,6 +16,7 @@ const ROLLED_BACK: &str = "the binlog has rows that were rolled back";
 /// The transaction that is being read.
 pub(super) struct Open {
     pub(super) time: LoggedTime,
+    gtid: Option<Gtid>,
     /// Whether only a commit or rollback ends it.
     has_several_events: bool,
     has_changes: bool,
@@ -26,6 +28,8 @@ pub(super) struct Transactions {
     pub(super) tables: Tables,
     /// The entries of the last event.
     pub(super) entries: VecDeque<Entry>,
+    /// That of the commit among them.
+    pub(super) committed: Option<Gtid>,
     /// The last position between two transactions.
     pub(super) boundary: Position,
     pub(super) open: Option<Open>,
@@ -33,15 +37,16 @@ pub(super) struct Transactions {
 
 impl Transactions {
     pub(super) const fn new(tables: Tables, start: Position) -> Self {
-        Self { tables, entries: VecDeque::new(), boundary: start, open: None }
+        Self { tables, entries: VecDeque::new(), committed: None, boundary: start, open: None }
     }
 
     pub(super) fn add(&mut self, event: &Event<'_>) -> Result<(), Gap> {
         match (event, &mut self.open) {
-            (&Event::Begin { time, has_several_events }, None) => {
-                self.open = Some(Open { time, has_several_events, has_changes: false, has_ended: false });
+            (Event::Begin(begin), None) => {
+                let Begin { gtid, time, has_several_events, .. } = begin.clone();
+                self.open = Some(Open { time, gtid, has_several_events, has_changes: false, has_ended: false });
             }
-            (Event::Begin { .. }, Some(_)) | (_, None) => return Err(Gap::new(UNBALANCED)),
+            (Event::Begin(_), Some(_)) | (_, None) => return Err(Gap::new(UNBALANCED)),
             (Event::Commit, Some(open)) => open.has_ended = true,
             (Event::Rows { table, rows }, Some(open)) => {
                 let changes = self.tables.changes(table, rows)?;
@@ -66,7 +71,8 @@ impl Transactions {
 
     /// Notes the position after an event, and commits a transaction that has ended there.
     pub(super) fn reach(&mut self, position: Position, commit_time: impl FnOnce() -> WallTime) {
-        if self.open.take_if(|open| open.has_ended).is_some_and(|ended| ended.has_changes) {
+        if let Some(ended) = self.open.take_if(|open| open.has_ended).filter(|ended| ended.has_changes) {
+            self.committed = ended.gtid;
             self.entries.push_back(Entry::Commit(Commit { position, time: commit_time() }));
         }
         if self.open.is_none() {

@@ -12,6 +12,7 @@ use crate::endpoint::Endpoint;
 use crate::failure::number;
 use crate::lexer::tokens;
 use crate::marker::{self, Stage};
+use crate::place::Place;
 use crate::privileges::Privileges;
 use crate::server::Server;
 use crate::session::Session;
@@ -124,6 +125,9 @@ pub(super) fn make(
     findings.extend(binlog_restriction(session, &privileges, &definitions)?);
     findings.extend(adapt::to_server(session, &mut definitions)?);
     findings.extend(program_findings(&definitions, database));
+    let place = Place::read(session)?;
+    findings.extend(place.role.target_finding(database));
+    findings.extend(place.galera.iter().flat_map(|galera| galera.target_findings(&definitions)));
     let accounts = Accounts::plan(session, database, &mut definitions, plan.options, &mut findings)?;
     if definitions.database != *database && !definitions.grants.is_empty() {
         let message = format!("gets the grants of {}; --no-privileges leaves them out", definitions.database);

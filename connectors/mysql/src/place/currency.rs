@@ -1,0 +1,165 @@
+//! Decides whether a server has everything that its primary or its cluster has committed.
+//!
+//! A replica's own lag estimate is not enough, because it can be 0 while the applier waits for a lock. A replica is current
+//! only once it has applied all that it had received.
+
+use std::time::Duration;
+
+use strongroom_connector::caveat::Caveat;
+use strongroom_connector::source::{Finding, SourceError};
+use strongroom_core::error::Code;
+use strongroom_platform::clock::{Clock as _, SystemClock};
+
+use super::Place;
+use super::galera::Galera;
+use super::role::{Replication, Role};
+use crate::endpoint::Endpoint;
+use crate::grants::Account;
+use crate::session::{Session, pause};
+
+/// How long a replica gets to apply what it has received. MySQL updates a parallel applier's position every 300 ms.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
+const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Allows for commits that are on their way to a replica, and for the rounding of its lag.
+const TRANSIT_MARGIN: Duration = Duration::from_secs(1);
+
+/// Whether a server is current, at the start of the check.
+pub(crate) enum Currency {
+    /// It receives no other server's commits.
+    Primary,
+    /// It is a Galera node that has caught up with its cluster.
+    Synchronised,
+    /// It is a replica that has applied all that it had received.
+    CaughtUp,
+    /// It is a replica that is applying commits of this age.
+    Lagging(Duration),
+    /// It lacks commits of an unknown age.
+    Stalled(Obstacle),
+    /// It may be a replica, and the login can't see that.
+    Unknown(Obstacle),
+}
+
+/// Why a server's data is not known to be current. It names no address and no class.
+pub(crate) struct Obstacle {
+    problem: &'static str,
+    remedy: String,
+}
+
+impl Obstacle {
+    pub(crate) fn error(&self, endpoint: &Endpoint) -> SourceError {
+        SourceError::engine(Code::SourceBehind, endpoint.to_string(), self.problem).advise(&self.remedy)
+    }
+}
+
+impl Currency {
+    /// Checks a place that was just read. It waits for a few seconds at most, and may close a stalled node's session.
+    pub(crate) fn check(session: &mut Session, place: &Place) -> Result<Self, SourceError> {
+        let currency = of_replica(session, &place.role)?;
+        if place.galera.is_none() || matches!(currency, Self::Stalled(_)) {
+            return Ok(currency);
+        }
+        if !Galera::synchronise(session) {
+            return Ok(stalled(
+                "the Galera node is paused, or cut off from its cluster",
+                "See SHOW STATUS LIKE 'wsrep_local_state_comment', and end the lock or state transfer that holds the node.",
+            ));
+        }
+        Ok(if matches!(currency, Self::Primary) { Self::Synchronised } else { currency })
+    }
+
+    /// How long before the start of the check the server last had every commit; `None` if it is the only writer.
+    pub(crate) fn delay(&self) -> Option<Duration> {
+        match self {
+            Self::Primary | Self::Stalled(_) | Self::Unknown(_) => None,
+            Self::Synchronised => Some(Duration::ZERO),
+            Self::CaughtUp => Some(TRANSIT_MARGIN),
+            Self::Lagging(lag) => Some(*lag + TRANSIT_MARGIN),
+        }
+    }
+
+    /// Refuses a server that is further behind than the operator allows.
+    pub(crate) fn enforce(&self, limit: Option<Duration>, endpoint: &Endpoint) -> Result<(), SourceError> {
+        match (self, limit) {
+            (Self::Stalled(obstacle), Some(_)) => Err(obstacle.error(endpoint)),
+            (Self::Lagging(lag), Some(limit)) if *lag > limit => {
+                Err(SourceError::engine(Code::SourceBehind, endpoint.to_string(), format!("it {}", behind(*lag))))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// What a snapshot reports. With a `limit`, the operator has accepted the lag that [`Self::enforce`] lets pass.
+    pub(crate) fn finding(&self, limit: Option<Duration>, database: &str) -> Option<Finding> {
+        let unconfirmed = |cause: String| {
+            Some(Caveat::NotConfirmed.finding(database, format!("that the data is current, because {cause}")))
+        };
+        match self {
+            Self::Primary | Self::Synchronised => None,
+            Self::CaughtUp => Some(Finding::note(database, behind(Duration::ZERO))),
+            Self::Lagging(lag) if limit.is_some() => Some(Finding::note(database, behind(*lag))),
+            Self::Lagging(lag) => unconfirmed(format!(
+                "the server {}. Back up the primary, or accept a lag with standby_behind_s_max in the agent's configuration",
+                behind(*lag)
+            )),
+            Self::Stalled(Obstacle { problem, remedy }) | Self::Unknown(Obstacle { problem, remedy }) => {
+                unconfirmed(format!("{problem}. {}", remedy.trim_end_matches('.')))
+            }
+        }
+    }
+}
+
+fn behind(lag: Duration) -> String {
+    format!("is a replica that is {} s behind its source", lag.as_secs())
+}
+
+fn stalled(problem: &'static str, remedy: &str) -> Currency {
+    Currency::Stalled(Obstacle { problem, remedy: remedy.to_owned() })
+}
+
+fn of_replica(session: &mut Session, first: &Role) -> Result<Currency, SourceError> {
+    if matches!(first.replication, Replication::Hidden) {
+        let (needed, login) = (session.server.replica_privilege(), Account::current(session)?);
+        return Ok(Currency::Unknown(Obstacle {
+            problem: "the server may be a replica and the login can't see its replication lag",
+            remedy: format!("Run: GRANT {needed} ON *.* TO {login};"),
+        }));
+    }
+    let (started, mut latest) = (SystemClock.monotonic(), None);
+    loop {
+        let channels = latest.as_ref().unwrap_or(first).channels();
+        if channels.is_empty() {
+            return Ok(Currency::Primary);
+        }
+        if channels.iter().any(|channel| !channel.is_running) {
+            return Ok(stopped(session.server.is_mariadb && channels.iter().any(|channel| !channel.name.is_empty())));
+        }
+        let unfinished = channels.iter().filter(|channel| {
+            first.channels().iter().any(|earlier| earlier.name == channel.name && !channel.has_applied(earlier))
+        });
+        let lags: Vec<Duration> = unfinished.map(|channel| Duration::from_secs(channel.lag)).collect();
+        let Some(&lag) = lags.iter().max() else { return Ok(Currency::CaughtUp) };
+        let is_measured = !lags.contains(&Duration::ZERO);
+        if SystemClock.monotonic().since(started) >= APPLY_TIMEOUT {
+            return Ok(if is_measured {
+                Currency::Lagging(lag)
+            } else {
+                stalled(
+                    "the replica does not apply the commits that it has received",
+                    "See SHOW PROCESSLIST, and end the lock or statement for which its applier waits.",
+                )
+            });
+        }
+        pause(APPLY_POLL_INTERVAL);
+        latest = Some(Role::read(session)?);
+    }
+}
+
+fn stopped(has_named_connections: bool) -> Currency {
+    let remedy = if has_named_connections {
+        "See SHOW ALL REPLICAS STATUS, then run START ALL REPLICAS. On a promoted server, run RESET REPLICA 'NAME' ALL."
+    } else {
+        "See SHOW REPLICA STATUS, then run START REPLICA. On a promoted server, run RESET REPLICA ALL."
+    };
+    stalled("the replica's replication is stopped", remedy)
+}
