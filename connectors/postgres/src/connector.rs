@@ -98,7 +98,7 @@ impl Connector for PostgresConnector {
     fn write_access(&self, url: &str, options: &ConnectOptions) -> Result<WriteAccess, SourceError> {
         const TABLES: &str = "FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
                               WHERE c.relkind IN ('r', 'p') AND n.nspname !~ '^(pg_|information_schema$)'";
-        let endpoint = PostgresOptions::from(options).endpoint(&conninfo::resolve(url)?)?;
+        let endpoint = PostgresOptions::from(options).endpoint(&conninfo::resolve(url)?)?.for_writing();
         let mut session = Session::open(&endpoint, Side::Live)?;
         let may_write = session.texts(&format!(
             "SELECT (NOT pg_is_in_recovery() AND coalesce(bool_or(has_table_privilege(c.oid, 'UPDATE')), \
@@ -136,7 +136,7 @@ impl Connector for PostgresConnector {
         marker: &str,
         checks: &mut Checks,
     ) -> Result<(), SourceError> {
-        let endpoint = PostgresOptions::from(options).endpoint(&conninfo::resolve(url)?)?;
+        let endpoint = PostgresOptions::from(options).endpoint(&conninfo::resolve(url)?)?.for_writing();
         let mut session = Session::open(&endpoint, Side::Live)?;
         table_lifecycle(checks, self.live_target(url, options)?.as_ref(), &format!("public.{marker}"), &mut |sql| {
             session.batch(sql)

@@ -38,6 +38,7 @@ pub struct Endpoint {
     role: Option<String>,
     tcp: TcpSettings,
     wanted: WantedServer,
+    allows_unlimited_wal: bool,
     is_session_pooled: Arc<OnceLock<()>>,
 }
 
@@ -47,7 +48,7 @@ impl Endpoint {
     pub fn parse(url: &str, password: Option<&str>) -> Result<Self, SourceError> {
         let parameters = conninfo::parse(url)?;
         let addresses = addresses(&parameters).map_err(invalid)?;
-        let Settings { mut config, tcp, wanted } = Settings::new(&parameters).map_err(invalid)?;
+        let Settings { mut config, tcp, wanted, allows_unlimited_wal } = Settings::new(&parameters).map_err(invalid)?;
         let tls = TlsRules::new(&parameters).map_err(invalid)?;
         let user = config.get_user().unwrap_or("postgres").to_owned();
         let database = parameters.get("dbname").unwrap_or(&user).clone();
@@ -74,6 +75,7 @@ impl Endpoint {
             role: None,
             tcp,
             wanted,
+            allows_unlimited_wal,
             is_session_pooled: Arc::default(),
         })
     }
@@ -102,6 +104,22 @@ impl Endpoint {
     /// Which of its servers is wanted.
     pub(crate) const fn wanted(&self) -> WantedServer {
         self.wanted
+    }
+
+    /// The same login for writing, which goes to the primary even if backups read from a standby.
+    #[must_use]
+    pub(crate) fn for_writing(self) -> Self {
+        if self.addresses.len() > 1 { Self { wanted: self.wanted.for_writing(), ..self } } else { self }
+    }
+
+    /// The same login at each of its servers.
+    pub(crate) fn each_server(&self) -> impl Iterator<Item = Self> {
+        self.addresses.iter().map(|it| Self { addresses: vec![it.clone()], wanted: WantedServer::Any, ..self.clone() })
+    }
+
+    /// Whether a replication slot may retain any amount of WAL.
+    pub(crate) const fn allows_unlimited_wal(&self) -> bool {
+        self.allows_unlimited_wal
     }
 
     /// The login's name.

@@ -39,6 +39,7 @@ mod names;
 mod obstacles;
 mod open;
 mod options;
+mod place;
 mod pooler;
 mod programs;
 mod query;

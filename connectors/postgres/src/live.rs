@@ -67,7 +67,7 @@ pub struct PostgresLive {
 impl PostgresLive {
     /// The database behind a URL. Nothing is connected yet.
     pub fn new(url: &str, options: &PostgresOptions) -> Result<Self, SourceError> {
-        Ok(Self { endpoint: options.endpoint(url)?, lock_wait: options.lock_wait })
+        Ok(Self { endpoint: options.endpoint(url)?.for_writing(), lock_wait: options.lock_wait })
     }
 }
 

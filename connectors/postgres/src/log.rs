@@ -8,6 +8,8 @@
 //!   ordinary connection ────► monitor: catalog stamp, sequences ───┘
 //! ```
 
+mod history;
+mod location;
 mod login;
 mod monitor;
 mod reader;
@@ -22,15 +24,17 @@ mod wire;
 
 use std::time::Duration;
 
-use strongroom_connector::log::{FollowOptions, Following, Readiness, TransactionLog};
+use strongroom_connector::log::{Bookmark, Divergence, FollowOptions, Following, Readiness, TransactionLog};
 use strongroom_connector::source::SourceError;
 use strongroom_core::id::SourceId;
 use strongroom_journal::Gap;
 pub use test_decoding::parse_test_decoding;
 
+use self::history::{Seen, Server};
 use crate::endpoint::Endpoint;
 use crate::failure::Side;
 use crate::options::PostgresOptions;
+use crate::place::Place;
 use crate::session::Session;
 use crate::target::location::maintenance;
 
@@ -51,7 +55,18 @@ impl PostgresLog {
     }
 
     fn connect(&self) -> Result<Session, SourceError> {
-        let mut session = Session::open(&self.endpoint, Side::Source)?;
+        self.with_timeouts(Session::open(&self.endpoint, Side::Source)?)
+    }
+
+    /// Connects to each server of the URL, in any database: a slot stays with its database when that is renamed.
+    fn connect_to_each(&self) -> impl Iterator<Item = Result<Session, SourceError>> {
+        self.endpoint.each_server().map(|server| {
+            let session = Session::open(&server, Side::Source).or_else(|error| maintenance(&server).map_err(|_| error));
+            self.with_timeouts(session?)
+        })
+    }
+
+    fn with_timeouts(&self, mut session: Session) -> Result<Session, SourceError> {
         session.set_response_timeout(RESPONSE_TIMEOUT);
         session
             .batch(&format!("SET lock_timeout TO {}; SET statement_timeout TO '1min'", self.lock_wait.as_millis()))?;
@@ -65,23 +80,60 @@ impl TransactionLog for PostgresLog {
     }
 
     fn create(&self, source: SourceId) -> Result<(), SourceError> {
+        self.create_waiting(source, &mut |_| false)
+    }
+
+    fn create_waiting(
+        &self,
+        source: SourceId,
+        waiting: &mut dyn FnMut(SourceError) -> bool,
+    ) -> Result<(), SourceError> {
         let (mut session, name) = (self.connect()?, slot::name(source));
         slot::remove(&mut session, &name)?;
-        readiness::require(&self.endpoint, &readiness::missing(&mut session, &name)?)?;
-        slot::create(&mut session, &self.endpoint, &name)
+        readiness::require(&self.endpoint, &readiness::missing(&mut session, &self.endpoint, &name)?)?;
+        let creator = Session::open(&self.endpoint.along(session.route()), Side::Source)?;
+        let request = slot::Creation { endpoint: &self.endpoint, name: &name, quiet: self.lock_wait };
+        slot::create(&mut session, creator, &request, waiting)
     }
 
     fn follow(&self, options: &FollowOptions) -> Result<Following, SourceError> {
-        match reader::Reader::open(self.connect()?, &self.endpoint, options) {
+        self.follow_from(options, &Bookmark::default())
+    }
+
+    fn follow_from(&self, options: &FollowOptions, bookmark: &Bookmark) -> Result<Following, SourceError> {
+        match reader::Reader::open(self.connect()?, &self.endpoint, options, bookmark) {
             Ok(reader) => Ok(Following::Reader(Box::new(reader))),
             Err(stop) => stop.into_gap().map(Following::Gap),
         }
     }
 
+    fn divergence(&self, bookmark: &Bookmark) -> Result<Option<Divergence>, SourceError> {
+        let Some(seen) = Seen::of(bookmark) else { return Ok(None) };
+        let mut session = self.connect()?;
+        let place = Place::read(&mut session)?;
+        let server = Server { session: &mut session, endpoint: &self.endpoint, slot: "strongroom", place: &place };
+        if server.is_unrelated_to(&bookmark.place) {
+            return Ok(None);
+        }
+        Ok(server.branch_point(&bookmark.place)?.filter(|branch| *branch < seen.until).map(Divergence::After))
+    }
+
+    fn remove_elsewhere(&self, source: SourceId) -> Result<(), SourceError> {
+        // A server that is down retains no further WAL, and is tried again by the next call.
+        let selected = (self.endpoint.addresses().len() > 1).then(|| Place::read(&mut self.connect().ok()?).ok());
+        let Some(selected) = selected.flatten().filter(|it| it.timeline.is_some()) else { return Ok(()) };
+        let mut result = Ok(());
+        for mut session in self.connect_to_each().flatten() {
+            if Place::read(&mut session).is_ok_and(|place| !place.is_same_server(&selected)) {
+                result = result.and(slot::remove(&mut session, &slot::name(source)));
+            }
+        }
+        result
+    }
+
     fn remove(&self, source: SourceId) -> Result<(), SourceError> {
-        // A slot stays with its database when that is renamed.
-        let mut session = self.connect().or_else(|error| maintenance(&self.endpoint).map_err(|_| error))?;
-        slot::remove(&mut session, &slot::name(source))
+        let removed = self.connect_to_each().map(|session| slot::remove(&mut session?, &slot::name(source)));
+        removed.collect::<Vec<_>>().into_iter().collect()
     }
 }
 

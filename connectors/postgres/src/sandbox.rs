@@ -112,7 +112,7 @@ pub(crate) fn pg_restore() -> PathBuf {
 }
 
 fn endpoint(url: &str, options: &ConnectOptions) -> Result<Endpoint, SourceError> {
-    PostgresOptions::from(options).endpoint(&conninfo::resolve(url)?)
+    PostgresOptions::from(options).endpoint(&conninfo::resolve(url)?).map(Endpoint::for_writing)
 }
 
 /// The installed server of the snapshot's major version, or else of the next newer one.

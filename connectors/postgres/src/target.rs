@@ -75,7 +75,7 @@ pub struct PostgresTarget {
 impl PostgresTarget {
     /// The database behind a URL. Nothing is connected yet.
     pub fn new(url: &str, options: PostgresOptions) -> Result<Self, SourceError> {
-        Ok(Self { endpoint: options.endpoint(url)?, options })
+        Ok(Self { endpoint: options.endpoint(url)?.for_writing(), options })
     }
 }
 

@@ -52,6 +52,34 @@ pub struct FollowOptions {
     pub resume: Option<Position>,
 }
 
+/// What a reader knows about the history that it has read. The caller saves it with the journal, and keeps it across
+/// snapshots until the next [`TransactionLog::create`]. The default value knows nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub struct Bookmark {
+    /// The entries that a snapshot's position has if it was taken from the same server and history.
+    pub place: BTreeMap<String, String>,
+    /// What the connector needs to recognise the transactions that it has returned, such as the last commit.
+    pub evidence: BTreeMap<String, String>,
+}
+
+impl Bookmark {
+    /// Whether a snapshot with this position may be compared with the transactions that were read.
+    pub fn matches(&self, position: &BTreeMap<String, String>) -> bool {
+        self.place.iter().all(|(key, value)| position.get(key) == Some(value))
+    }
+}
+
+/// Which of the transactions that were read the present server lacks, as after a failover to a lagging replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Divergence {
+    /// Those whose [`strongroom_journal::Commit::position`] is higher than this.
+    After(Position),
+    /// The last so many.
+    Last(u64),
+}
+
 /// The result of [`TransactionLog::follow`].
 pub enum Following {
     /// The log is being read.
@@ -68,8 +96,34 @@ pub trait TransactionLog: Send + Sync {
     /// Makes the server retain its log from now on. It replaces the source's slot if there is one.
     fn create(&self, source: SourceId) -> Result<(), SourceError>;
 
+    /// As [`Self::create`], but waits for as long as the server needs. About once a second, `waiting` receives what it
+    /// waits for, and returns whether to go on.
+    fn create_waiting(
+        &self,
+        source: SourceId,
+        _waiting: &mut dyn FnMut(SourceError) -> bool,
+    ) -> Result<(), SourceError> {
+        self.create(source)
+    }
+
     /// Starts reading.
     fn follow(&self, options: &FollowOptions) -> Result<Following, SourceError>;
+
+    /// As [`Self::follow`], and returns a gap before any mark unless the server has the history of the bookmark.
+    fn follow_from(&self, options: &FollowOptions, _bookmark: &Bookmark) -> Result<Following, SourceError> {
+        self.follow(options)
+    }
+
+    /// Compares the history of a bookmark with that of the server to which the URL leads now. `None` if that server has
+    /// all of it, or if the two can't be related.
+    fn divergence(&self, _bookmark: &Bookmark) -> Result<Option<Divergence>, SourceError> {
+        Ok(None)
+    }
+
+    /// Drops the source's slots on the URL's other servers, which a switchover leaves behind.
+    fn remove_elsewhere(&self, _source: SourceId) -> Result<(), SourceError> {
+        Ok(())
+    }
 
     /// Drops the source's slot, if there is one.
     fn remove(&self, source: SourceId) -> Result<(), SourceError>;
@@ -92,6 +146,11 @@ pub trait LogReader: Send {
     /// and the sequences between two transactions, in a view that contains all transactions that it has returned. It
     /// then returns an [`Entry::Mark`], or a gap if the catalog has changed. This also happens on an idle server.
     fn request_mark(&mut self) -> Result<(), SourceError>;
+
+    /// Describes the history up to the last commit or mark that [`Self::next`] has returned.
+    fn bookmark(&self) -> Bookmark {
+        Bookmark::default()
+    }
 
     /// Lets the server discard its log up to the position of a commit or mark that is durable.
     fn acknowledge(&mut self, position: Position) -> Result<(), SourceError>;

@@ -68,12 +68,23 @@ pub(crate) enum WantedServer {
     Preferred(&'static str),
 }
 
+const IS_WRITABLE: &str = "NOT pg_catalog.current_setting('transaction_read_only')::bool";
+const IS_PRIMARY: &str = "NOT pg_catalog.pg_is_in_recovery()";
+
+impl WantedServer {
+    /// Keeps a choice that already selects the primary.
+    pub(super) fn for_writing(self) -> Self {
+        if matches!(self, Self::Only(IS_WRITABLE | IS_PRIMARY)) { self } else { Self::Preferred(IS_PRIMARY) }
+    }
+}
+
 /// What the parameters ask for.
 #[derive(Clone, Default)]
 pub(super) struct Settings {
     pub(super) config: Config,
     pub(super) tcp: TcpSettings,
     pub(super) wanted: WantedServer,
+    pub(super) allows_unlimited_wal: bool,
 }
 
 impl Settings {
@@ -109,6 +120,8 @@ impl Settings {
             "keepalives_count" | "keepalives_retries" => self.tcp.count = number()?,
             "tcp_user_timeout" => self.tcp.user_timeout_ms = number()?,
             "target_session_attrs" => self.wanted = wanted_server(value)?,
+            "unlimited_wal" if value == "allow" => self.allows_unlimited_wal = true,
+            "unlimited_wal" => return Err("unlimited_wal must be allow, or be left out".into()),
             _ if READ_ELSEWHERE.contains(&name) || WITHOUT_CONSEQUENCE.contains(&name) => {}
             _ => return check_fixed(name, value),
         }
@@ -140,9 +153,9 @@ fn channel_binding(value: &str) -> Result<ChannelBinding, String> {
 fn wanted_server(value: &str) -> Result<WantedServer, String> {
     Ok(match value {
         "any" => WantedServer::Any,
-        "read-write" => WantedServer::Only("NOT pg_catalog.current_setting('transaction_read_only')::bool"),
+        "read-write" => WantedServer::Only(IS_WRITABLE),
         "read-only" => WantedServer::Only("pg_catalog.current_setting('transaction_read_only')::bool"),
-        "primary" => WantedServer::Only("NOT pg_catalog.pg_is_in_recovery()"),
+        "primary" => WantedServer::Only(IS_PRIMARY),
         "standby" => WantedServer::Only("pg_catalog.pg_is_in_recovery()"),
         "prefer-standby" => WantedServer::Preferred("pg_catalog.pg_is_in_recovery()"),
         _ => {

@@ -12,45 +12,23 @@ use strongroom_core::error::Code;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
+use crate::place::Place;
 use crate::session::Session;
 
-/// Who may not ask for the server's id is known by the rest. The check comes before the call, not beside it: a call
-/// that is never made is refused, too.
-const MAY_ASK: &str = "SELECT has_function_privilege('pg_control_system()', 'EXECUTE'), pg_is_in_recovery()";
-
-const SERVER: &str = "SELECT system_identifier::text FROM pg_control_system()";
-
-/// The timeline of what is written now: the control file's is that of the last checkpoint.
-const TIMELINE: &str = "SELECT substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8)";
-
-const DATABASE: &str = "SELECT oid::text FROM pg_database WHERE datname = current_database()";
-
-/// Where a session is.
-struct Place {
-    /// The server's id; empty where the login may not ask.
-    server: String,
-    database: String,
-    timeline: String,
-}
-
-impl Place {
-    fn read(session: &mut Session) -> Result<Self, SourceError> {
-        let row = session.one(MAY_ASK, &[])?;
-        let (may_ask, is_standby): (bool, bool) = (session.cell(&row, 0)?, session.cell(&row, 1)?);
-        let server = if may_ask { text(session, SERVER)? } else { String::new() };
-        if is_standby {
-            let message = "the server is a standby, which may not have received the transaction yet";
-            return Err(SourceError::engine(Code::TargetFailed, "PostgreSQL", message));
-        }
-        Ok(Self { server, database: text(session, DATABASE)?, timeline: text(session, TIMELINE)? })
-    }
+/// The place of a session, with its timeline.
+fn primary(session: &mut Session) -> Result<(Place, String), SourceError> {
+    let place = Place::read(session)?;
+    let message = "the server is a standby, which may not have received the transaction yet";
+    let timeline =
+        place.timeline.clone().ok_or_else(|| SourceError::engine(Code::TargetFailed, "PostgreSQL", message))?;
+    Ok((place, timeline))
 }
 
 /// The mark of a session's transaction.
 pub(super) fn mark(session: &mut Session) -> Result<TransactionMark, SourceError> {
-    let place = Place::read(session)?;
+    let (place, timeline) = primary(session)?;
     let number = text(session, "SELECT pg_current_xact_id()::text")?;
-    Ok(TransactionMark([place.server, place.timeline, place.database, number].join("/")))
+    Ok(TransactionMark([place.system, timeline, place.database, number].join("/")))
 }
 
 /// What became of a transaction.
@@ -61,13 +39,13 @@ pub(super) fn fate(session: &mut Session, mark: &TransactionMark) -> Result<Fate
     if number.is_empty() || !number.bytes().all(|byte| byte.is_ascii_digit()) {
         return Ok(Fate::Unknown);
     }
-    let here = Place::read(session)?;
-    let is_other_server = here.server != server && !here.server.is_empty() && !server.is_empty();
+    let (here, current_timeline) = primary(session)?;
+    let is_other_server = here.system != server && !here.system.is_empty() && !server.is_empty();
     if is_other_server || here.database != database {
         return Ok(Fate::Unknown);
     }
     let status = status(session, number)?;
-    let is_same = here.server == server && here.timeline == timeline;
+    let is_same = here.system == server && current_timeline == timeline;
     Ok(match status.as_deref() {
         Some("in progress") => Fate::Running,
         Some("committed") if is_same => Fate::Committed,

@@ -11,6 +11,7 @@ use tokio_postgres::types::{PgLsn, Type};
 
 use super::{Stop, readiness, stamp};
 use crate::blobs;
+use crate::endpoint::Endpoint;
 use crate::open::BEGIN;
 use crate::session::Session;
 
@@ -67,8 +68,10 @@ impl View {
 }
 
 /// Returns a gap that gives up the slot, if a setting makes it a risk to the server.
-pub(super) fn check_settings(session: &mut Session, slot: &str) -> Result<(), Stop> {
-    readiness::hazards(session, slot)?.pop().map_or(Ok(()), |hazard| Err(Gap::log_lost(hazard.problem).into()))
+pub(super) fn check_settings(session: &mut Session, endpoint: &Endpoint, slot: &str) -> Result<(), Stop> {
+    readiness::hazards(session, endpoint, slot)?
+        .pop()
+        .map_or(Ok(()), |hazard| Err(Gap::log_lost(hazard.problem).into()))
 }
 
 impl Monitor {
@@ -121,13 +124,13 @@ impl Monitor {
     }
 
     /// Fails if the reader's connections would harm the server or block an administrator.
-    pub(super) fn check_server(&mut self) -> Result<(), Stop> {
+    pub(super) fn check_server(&mut self, endpoint: &Endpoint) -> Result<(), Stop> {
         if let Some(database) = self.session.texts(EXCLUSIVE_USE)?.pop() {
             let message = "disconnected, because another session is renaming, moving or copying the database";
             let error = SourceError::engine(Code::SourceLocked, database, message);
             return Err(error.advise("Wait for that statement to end; the agent reconnects by itself.").into());
         }
-        check_settings(&mut self.session, &self.slot)
+        check_settings(&mut self.session, endpoint, &self.slot)
     }
 
     /// Confirms all streamed transactions, and returns the blob `sequences`. `None` means that the caller must try

@@ -6,12 +6,13 @@ use strongroom_core::error::Code;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
-use super::{replication, stamp, tables};
+use super::{replication, slot, stamp, tables};
 use crate::LARGE_OBJECT_CLASS;
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, WantedServer};
 use crate::session::Session;
 
 /// A condition that prevents following. All fields are SQL expressions, in which `slot` is the slot's name.
+#[derive(PartialEq, Eq)]
 struct Rule {
     is_broken: &'static str,
     problem: &'static str,
@@ -33,7 +34,8 @@ const WAL_LEVEL: Rule = Rule {
 const BOUNDED_WAL: Rule = Rule {
     is_broken: "current_setting('max_slot_wal_keep_size') = '-1'",
     problem: "'max_slot_wal_keep_size is unlimited, so WAL could fill the disk while the agent is stopped'",
-    remedy: "'ALTER SYSTEM SET max_slot_wal_keep_size = ''10GB''; -- then run SELECT pg_reload_conf();'",
+    remedy: "'ALTER SYSTEM SET max_slot_wal_keep_size = ''10GB''; -- then run SELECT pg_reload_conf(); \
+        If the setting can''t be changed, add unlimited_wal=allow to the source''s URL.'",
 };
 
 /// The reader's `application_name` is the slot's name.
@@ -69,9 +71,15 @@ const REPLICATION: Rule = Rule {
         ELSE 'GRANT rds_replication TO %I;' END, session_user)",
 };
 
-fn broken(session: &mut Session, slot: &str, rules: &[Rule]) -> Result<Vec<Prerequisite>, SourceError> {
+fn broken(
+    session: &mut Session,
+    endpoint: &Endpoint,
+    slot: &str,
+    rules: &[Rule],
+) -> Result<Vec<Prerequisite>, SourceError> {
     let mut missing = Vec::new();
-    for Rule { is_broken, problem, remedy } in rules {
+    let applies = |rule: &&Rule| **rule != BOUNDED_WAL || !endpoint.allows_unlimited_wal();
+    for Rule { is_broken, problem, remedy } in rules.iter().filter(applies) {
         let sql = format!("SELECT {problem}, {remedy} FROM (VALUES ($1)) AS given (slot) WHERE {is_broken}");
         for row in session.rows(&sql, &[(&slot, Type::TEXT)])? {
             missing.push(Prerequisite { problem: session.text(&row, 0)?, remedy: session.text(&row, 1)? });
@@ -81,13 +89,42 @@ fn broken(session: &mut Session, slot: &str, rules: &[Rule]) -> Result<Vec<Prere
 }
 
 /// The missing settings and grants.
-pub(super) fn missing(session: &mut Session, slot: &str) -> Result<Vec<Prerequisite>, SourceError> {
-    broken(session, slot, &[PRIMARY, WAL_LEVEL, BOUNDED_WAL, ASYNCHRONOUS, FREE_SLOT, FREE_SENDER, REPLICATION])
+pub(super) fn missing(
+    session: &mut Session,
+    endpoint: &Endpoint,
+    slot: &str,
+) -> Result<Vec<Prerequisite>, SourceError> {
+    let rules = [PRIMARY, WAL_LEVEL, BOUNDED_WAL, ASYNCHRONOUS, FREE_SLOT, FREE_SENDER, REPLICATION];
+    broken(session, endpoint, slot, &rules)
 }
 
 /// The settings under which an existing slot must be given up.
-pub(super) fn hazards(session: &mut Session, slot: &str) -> Result<Vec<Prerequisite>, SourceError> {
-    broken(session, slot, &[PRIMARY, BOUNDED_WAL, ASYNCHRONOUS])
+pub(super) fn hazards(
+    session: &mut Session,
+    endpoint: &Endpoint,
+    slot: &str,
+) -> Result<Vec<Prerequisite>, SourceError> {
+    broken(session, endpoint, slot, &[PRIMARY, BOUNDED_WAL, ASYNCHRONOUS])
+}
+
+/// What the way in which the server is deployed means for its journal.
+fn deployment_findings(session: &mut Session, endpoint: &Endpoint) -> Result<Vec<Finding>, SourceError> {
+    let mut messages = Vec::new();
+    if endpoint.allows_unlimited_wal()
+        && !session.rows(&format!("SELECT WHERE {}", BOUNDED_WAL.is_broken), &[])?.is_empty()
+    {
+        messages.push(
+            "has no limit on the WAL that the replication slot retains, so its disk can fill up while the agent is \
+             stopped. Monitor its free space, and turn continuous protection off before a long stop"
+                .to_owned(),
+        );
+    }
+    if endpoint.addresses().len() > 1 && endpoint.wanted() == WantedServer::Any {
+        messages
+            .push("may become a standby. To follow a switchover, add target_session_attrs=primary to the URL".into());
+    }
+    messages.extend(slot::patroni_advice(session)?.map(|advice| format!("seems to be managed by Patroni. {advice}")));
+    Ok(messages.into_iter().map(|message| Finding::warning("the server", message)).collect())
 }
 
 /// Fails if anything is missing.
@@ -102,7 +139,7 @@ pub(super) fn require(endpoint: &Endpoint, missing: &[Prerequisite]) -> Result<(
 
 /// Checks the settings, tries what no setting shows, and lists the tables that the log does not fully describe.
 pub(super) fn check(session: &mut Session, endpoint: &Endpoint, slot: &str) -> Result<Readiness, SourceError> {
-    let mut missing = missing(session, slot)?;
+    let mut missing = missing(session, endpoint, slot)?;
     let exists = "SELECT FROM pg_replication_slots WHERE slot_name = $1";
     if missing.is_empty() && session.rows(exists, &[(&slot, Type::TEXT)])?.is_empty() {
         missing.extend(try_plugin(session)?);
@@ -116,6 +153,7 @@ pub(super) fn check(session: &mut Session, endpoint: &Endpoint, slot: &str) -> R
         remedy: "Grant the login SELECT on that catalog.".into(),
     }));
     let mut findings = tables::findings(session)?;
+    findings.extend(deployment_findings(session, endpoint)?);
     if !session.rows("SELECT FROM pg_largeobject_metadata LIMIT 1", &[])?.is_empty() {
         findings.push(Finding::warning(LARGE_OBJECT_CLASS, tables::not_covered(tables::LARGE_OBJECTS)));
     }

@@ -9,6 +9,7 @@ use postgres_protocol::message::frontend::{self, CopyData};
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 use strongroom_journal::{Gap, Position};
+use tokio_postgres::fallible_iterator::FallibleIterator as _;
 use tokio_postgres::types::PgLsn;
 
 use super::login::log_in;
@@ -38,6 +39,29 @@ pub(super) fn connect(session: &Session, endpoint: &Endpoint, slot: &str) -> Res
     wire.send(|out| frontend::query(&pinned_settings(session.version()), out))?;
     wire.wait_until_ready()?;
     Ok(wire)
+}
+
+/// The history file of a timeline; `None` if the server can't provide it.
+pub(super) fn timeline_history(
+    session: &Session,
+    endpoint: &Endpoint,
+    slot: &str,
+    timeline: u32,
+) -> Result<Option<String>, SourceError> {
+    let read = connect(session, endpoint, slot).and_then(|mut wire| {
+        wire.send(|out| frontend::query(&format!("TIMELINE_HISTORY {timeline}"), out))?;
+        loop {
+            match wire.receive() {
+                Ok(Frame::Message(Message::DataRow(row))) => {
+                    let content = row.ranges().last()?.flatten().and_then(|range| row.buffer().get(range));
+                    return Ok(content.map(|it| String::from_utf8_lossy(it).into_owned()));
+                }
+                Ok(Frame::Message(Message::ReadyForQuery(_))) | Err(WireError::Server { .. }) => return Ok(None),
+                other => drop(other?),
+            }
+        }
+    });
+    read.map_err(|error| lost(&endpoint.to_string(), &error))
 }
 
 /// A slot that is being streamed.

@@ -1,27 +1,20 @@
-//! Detects what logical decoding does not report: DDL, and a replaced server or database.
+//! Detects DDL, which logical decoding does not report.
 //!
 //! The *catalog stamp* is a sum of hashes over the row versions of the system catalogs, without temporary objects.
 
 use std::collections::BTreeMap;
 
 use strongroom_connector::source::SourceError;
-use strongroom_journal::Gap;
 use tokio_postgres::error::SqlState;
 
 use super::slot::IS_OURS;
+use crate::place::Place;
 use crate::session::Session;
 
 /// The key of the catalog stamp in a snapshot's position.
 pub(super) const CATALOG: &str = "catalog_stamp";
 
 pub(super) const SCHEMA_CHANGED: &str = "the schema changed";
-
-/// The keys of a position that identify the log, and what a difference in each means.
-const IDENTITY: [(&str, &str); 3] = [
-    ("system_identifier", "the server was replaced"),
-    ("wal_timeline", "the server's timeline changed"),
-    ("database_oid", "the database was replaced"),
-];
 
 /// `pg_class` enters by content, because `TRUNCATE`, `REINDEX` and `REFRESH MATERIALIZED VIEW` write new versions of its
 /// rows. A table gets a new TOAST table when `ALTER TABLE` rewrites it. A sequence gets a new file when it is restarted,
@@ -96,26 +89,13 @@ pub(crate) fn record(session: &mut Session, position: &mut BTreeMap<String, Stri
 }
 
 /// As [`record`], but a missing privilege is an error.
-pub(super) fn try_record(session: &mut Session, position: &mut BTreeMap<String, String>) -> Result<(), SourceError> {
-    // The timeline in the control file lags behind a promotion until the next checkpoint.
+fn try_record(session: &mut Session, position: &mut BTreeMap<String, String>) -> Result<(), SourceError> {
     let sql = format!(
-        "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8), datoid::text FROM pg_replication_slots
-        WHERE {IS_OURS} AND database = current_database() AND NOT pg_is_in_recovery() LIMIT 1"
+        "SELECT FROM pg_replication_slots WHERE {IS_OURS} AND database = current_database() AND NOT pg_is_in_recovery()"
     );
-    if let Some(row) = session.rows(&sql, &[])?.first() {
-        position.insert("wal_timeline".into(), session.text(row, 0)?);
-        position.insert("database_oid".into(), session.text(row, 1)?);
+    if !session.rows(&sql, &[])?.is_empty() {
         position.insert(CATALOG.into(), read(session)?);
+        position.extend(Place::read(session)?.entries());
     }
     Ok(())
-}
-
-/// The gap between the positions of a base snapshot and of the present, if there is one.
-pub(super) fn compare(base: &BTreeMap<String, String>, now: &BTreeMap<String, String>) -> Option<Gap> {
-    if !base.contains_key(CATALOG) {
-        return Some(Gap::new("the snapshot was taken from a standby, or before the replication slot existed"));
-    }
-    let differs = |key: &str| base.get(key) != now.get(key);
-    let replaced = IDENTITY.into_iter().find(|(key, _)| differs(key)).map(|(_, reason)| Gap::log_lost(reason));
-    replaced.or_else(|| differs(CATALOG).then(|| Gap::new(SCHEMA_CHANGED)))
 }

@@ -73,6 +73,11 @@ pub(super) fn parse(message: &[u8]) -> Option<Decoded<'_>> {
     }
 }
 
+/// Whether a message describes a changed row or a truncated table.
+pub(super) fn is_row(message: &[u8]) -> bool {
+    message.starts_with(b"table ")
+}
+
 /// The table of a change to a single table, from the beginning of its message.
 pub(super) fn table_of(message: &[u8]) -> Option<&[u8]> {
     let mut input = Input(message.strip_prefix(b"table ")?);

@@ -52,7 +52,7 @@ fn the_slot_retains_no_wal_and_delays_no_commit_or_shutdown() {
         let url = cluster.url(&database);
         let options = PostgresOptions { lock_wait: Duration::from_millis(100), ..PostgresOptions::default() };
         let log = PostgresLog::new(&url, &options).unwrap();
-        let writer = cluster.hold(&database, "BEGIN; DELETE FROM device;");
+        let mut writer = cluster.hold(&database, "BEGIN; DELETE FROM device;");
         let pid = cluster.query(&database, "SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'");
         assert_eq!(log.check(SOURCE).unwrap().missing, []);
         let error = log.create(SOURCE).unwrap_err();
@@ -61,7 +61,13 @@ fn the_slot_retains_no_wal_and_delays_no_commit_or_shutdown() {
             "{error}"
         );
         assert_eq!(cluster.query("postgres", SLOTS), "");
-        drop(writer);
+        let mut reports = 0;
+        let mut waiting = |_| {
+            reports += 1;
+            reports != 2 || writer.finish()
+        };
+        log.create_waiting(SOURCE, &mut waiting).unwrap();
+        assert!(reports >= 2);
 
         // Another database is busy.
         let mut follower = Follower::start(&url);
@@ -98,6 +104,19 @@ fn the_slot_retains_no_wal_and_delays_no_commit_or_shutdown() {
 }
 
 #[test]
+fn unlimited_wal_is_accepted_on_request_with_a_warning() {
+    for cluster in logical_clusters("unlimited_wal_is_accepted_on_request_with_a_warning") {
+        cluster.configure("max_slot_wal_keep_size = -1", "");
+        let url = cluster.url(&cluster.database("unlimited", DEVICES));
+        assert!(log_of(&url).check(SOURCE).unwrap().missing[0].remedy.contains("unlimited_wal=allow"));
+        let url = format!("{url}&unlimited_wal=allow");
+        let readiness = log_of(&url).check(SOURCE).unwrap();
+        assert!(readiness.missing.is_empty() && readiness.findings[0].message.contains("no limit on the WAL"));
+        Follower::start(&url).assert_equals_scan();
+    }
+}
+
+#[test]
 fn a_lost_or_recreated_slot_and_another_server_are_gaps() {
     for cluster in logical_clusters("a_lost_or_recreated_slot_and_another_server_are_gaps") {
         let database = cluster.database("lost", DEVICES);
@@ -115,8 +134,10 @@ fn a_lost_or_recreated_slot_and_another_server_are_gaps() {
         assert_log_lost(&mut follower, "timeline");
 
         follower = Follower::start(&url);
+        let base = follower.options.base.clone();
         follower.options.base.insert("system_identifier".into(), "1".into());
         assert_log_lost(&mut follower, "server was replaced");
+        follower.options.base = base;
 
         cluster.wait_for("postgres", RELEASED);
         cluster.configure("max_slot_wal_keep_size = 0", "");
