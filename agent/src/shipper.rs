@@ -92,6 +92,7 @@ impl<O: CoordinatorClient> Shipper<O> {
             rate_limit: self.rate_limit.clone(),
             destination: destination.clone(),
             needs_listing: true,
+            has_compared: false,
             rejected: BTreeSet::new(),
         }
     }
@@ -124,6 +125,8 @@ struct DepotUploader {
     rate_limit: Option<Arc<RateLimiter>>,
     destination: Destination,
     needs_listing: bool,
+    /// Whether the depot's listing has been compared with the follower's interval since this task started.
+    has_compared: bool,
     /// Corrupt or conflicting segments. They are skipped, so that they don't block the journal that follows the next
     /// snapshot.
     rejected: BTreeSet<SegmentName>,
@@ -175,13 +178,18 @@ impl DepotUploader {
     }
 
     async fn upload_batch(&mut self) -> Result<(), ShipError> {
+        let uncompared = self.spool.current().filter(|_| !self.has_compared);
+        self.needs_listing |= uncompared.is_some();
         let has_work = self.needs_listing || !self.pending().is_empty();
-        let Some((first, last)) = self.spool.bounds().filter(|_| has_work) else { return Ok(()) };
+        let bounds = self.spool.bounds().or(uncompared.map(|it| (it, it)));
+        let Some((first, last)) = bounds.filter(|_| has_work) else { return Ok(()) };
         let (depot, key) = (self.destination.depot, self.destination.key.clone());
         let connection = self.reach.dial(&self.destination).await.map_err(UploadError::Connection)?;
         let mut upload = SegmentUpload::open(connection, self.spool.source(), depot, key).await?;
         if std::mem::take(&mut self.needs_listing) {
-            let mut listed = upload.list(first.base_sequence, last).await?;
+            let mut listed = upload.list(first.base_sequence, SegmentName { number: u64::MAX, ..last }).await?;
+            self.spool.detect_fork(&listed, &self.rejected);
+            self.has_compared |= uncompared.is_some();
             listed.retain(|it| !self.rejected.contains(&it.name));
             self.spool.note_listed(depot, &listed);
         }

@@ -13,11 +13,12 @@
 //!
 //! A *mark* is a journal entry that confirms that the schema was unchanged up to that point.
 //!
-//! The modules `state` and `interval` make the follower's decisions, and are pure.
+//! The modules `state`, `interval` and `loss` make the follower's decisions, and are pure.
 
 mod control;
 mod follower;
 mod interval;
+mod loss;
 mod snapshot;
 mod state;
 mod store;

@@ -299,11 +299,17 @@ impl JobContext {
         self.transaction_log(source).attempt(what)?.remove(source.facts.id).attempt(what)
     }
 
-    /// Drops a source's replication slots. If the transaction log is still followed, keeps the slot at the source's
-    /// current URL.
+    /// Drops a source's replication slots. If the transaction log is still followed, keeps the slot on the server to
+    /// which the source's URL leads.
     pub(super) fn release_unused_slots(&self, id: SourceId, is_followed: bool) -> Result<(), Failure> {
         match self.folder.source(id) {
-            Ok(Some(source)) if is_followed => self.folder.release_former_slots(&source, &|it| self.drop_slot(it)),
+            Ok(Some(source)) if is_followed => {
+                let former = self.folder.release_former_slots(&source, &|it| self.drop_slot(it));
+                // The follower reports a login that can't be read.
+                let Ok(log) = self.transaction_log(&source) else { return former };
+                let what = || format!("the replication slot of {} on a former primary was not dropped", source.name);
+                former.and(log.remove_elsewhere(id).attempt(what))
+            }
             // The source's follower reports this error.
             Err(_) if is_followed => Ok(()),
             _ => self.folder.release_slots(id, &|it| self.drop_slot(it)),

@@ -51,6 +51,10 @@ pub(super) struct SpooledJournal {
     /// The destination depots, each with the error of its latest upload if that upload failed.
     depots: BTreeMap<DepotId, Option<(Code, String)>>,
     route_failure: Option<(Code, String)>,
+    /// The follower's interval, with the number of its newest segment.
+    current: Option<SegmentName>,
+    /// The base snapshot of an interval of which a depot has a segment that is not this spool's.
+    forked: Option<SnapshotId>,
     changes: watch::Sender<()>,
 }
 
@@ -78,6 +82,7 @@ impl SpooledJournal {
     /// Drops from the index the segments that precede the snapshot `sequence`, and returns the paths and sizes of their
     /// files.
     pub(super) fn take_before(&mut self, source: SourceId, sequence: u64) -> Vec<(String, u64)> {
+        self.current.take_if(|it| it.base_sequence < sequence);
         let taken = self.segments.extract_if(..SegmentName::before(sequence), |_, _| true);
         taken.map(|(name, it)| (path(source, name), it.bytes)).collect()
     }
@@ -225,6 +230,37 @@ impl SegmentSpool {
     /// Records that the spool holds every transaction that the source committed before `at`.
     pub fn note_caught_up(&self, at: MonotonicTime) {
         self.with(|journal| journal.caught_up = Some(at));
+    }
+
+    /// Whether a depot has segments of an interval that this spool has never had, as after the agent's directory was put
+    /// back to an earlier copy. `newest` has the number of the interval's newest segment, or 0. The depots are asked in
+    /// the background.
+    pub(crate) fn is_forked(&self, newest: SegmentName) -> bool {
+        self.with(|journal| {
+            if journal.current.replace(newest).is_none() {
+                journal.changes.send_replace(());
+            }
+            journal.forked == Some(newest.base)
+        })
+    }
+
+    /// The interval that [`Self::is_forked`] was last asked about.
+    pub(crate) fn current(&self) -> Option<SegmentName> {
+        self.with(|journal| journal.current)
+    }
+
+    /// Compares a depot's listing with the follower's interval. `rejected` has the segments that the depot has refused.
+    pub(crate) fn detect_fork(&self, listed: &[StoredSegment], rejected: &BTreeSet<SegmentName>) {
+        self.with(|journal| {
+            let Some(current) = journal.current else { return };
+            let is_foreign = |it: &StoredSegment| match journal.segments.get(&it.name) {
+                Some(spooled) => spooled.signed_by.is_empty() && rejected.contains(&it.name),
+                None => it.name > current,
+            };
+            if listed.iter().filter(|it| it.name.base == current.base).any(is_foreign) {
+                journal.forked = Some(current.base);
+            }
+        });
     }
 
     /// How much of the journal the depots have confirmed.

@@ -12,8 +12,8 @@ use super::{ConflictRule, Stored};
 #[derive(Debug, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
 pub(crate) struct Revert {
-    /// The snapshot that first saw the changes, such as SOURCE@latest, or a range: EARLIER..LATER; with --transaction,
-    /// the source
+    /// The snapshot that first saw the changes, such as SOURCE@latest, or a range of snapshots or points:
+    /// EARLIER..LATER; with --transaction, the source
     #[arg(value_name = "SNAPSHOT|RANGE")]
     pub(crate) range: String,
     /// Take back only this transaction of a continuous source, as `log` lists it

@@ -22,6 +22,7 @@ use strongroom_operations::installation::coordinator::Coordinator;
 use strongroom_operations::installation::coordinator::forecast::reason;
 use strongroom_operations::installation::finding::{Finding, Gravity};
 use strongroom_operations::protect::status::findings::code;
+use strongroom_operations::protect::status::journal::{self, UncoveredClass};
 use strongroom_operations::protect::status::model::{
     AgentSeen, AuditSeen, CertificateSeen, DepotSeen, GapSeen, MemberSeen, Overview, RegionSeen, SourceSeen,
 };
@@ -58,6 +59,8 @@ pub(crate) struct StatusDocument<'a> {
     findings: &'a [Finding],
     /// For a room: what would hinder a recovery, although nothing has failed. It does not affect `ok`.
     advice: &'a [Advice],
+    /// The classes that the journals of this host's agent lack. It does not affect `ok`.
+    not_in_journal: &'a [UncoveredClass],
 }
 
 /// Tells the status of a group.
@@ -70,6 +73,15 @@ pub(super) fn run(options: &Status, app: &App) -> Result<Exit, Failure> {
     let (overview, findings) = status::check(app)?;
     let is_brief = overview.is_single_host() && app.installation().defaults.has_owner && app.output.verbose == 0;
     app.output.result(if is_brief { brief(&overview, &findings) } else { rendered(&overview, &findings) }.trim_end());
+    let not_in_journal = &journal::uncovered(app, &overview);
+    if !not_in_journal.is_empty() {
+        app.output.say("\nThese classes are not in the journal, so they are only as recent as the last snapshot:");
+        let mut table = Table::new(&["source", "class", "reason"]);
+        for it in not_in_journal {
+            table.row([&it.source, &it.class, &it.reason].map(String::as_str));
+        }
+        app.output.table(&table);
+    }
     let advice = readiness::advice(app, &overview);
     if !advice.is_empty() {
         app.output.say("\nTo be sure of a recovery (`strongroom status --dismiss KIND` hides an item):");
@@ -87,7 +99,10 @@ pub(super) fn run(options: &Status, app: &App) -> Result<Exit, Failure> {
     for warning in listing::warnings(app).unwrap_or_default() {
         app.output.warn(warning);
     }
-    app.output.document(Schema::Status, &StatusDocument { advice: &advice, ..document(&overview, &findings) });
+    app.output.document(
+        Schema::Status,
+        &StatusDocument { advice: &advice, not_in_journal, ..document(&overview, &findings) },
+    );
     let Some(code) = code(&findings) else { return Ok(Exit::Done) };
     app.output.found(&Failure::new(code, summary(&findings)));
     Ok(Exit::Found(code))
@@ -124,6 +139,7 @@ fn document<'a>(overview: &'a Overview, findings: &'a [Finding]) -> StatusDocume
         certificates: &overview.certificates,
         findings,
         advice: &[],
+        not_in_journal: &[],
     }
 }
 

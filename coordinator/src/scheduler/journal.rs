@@ -7,9 +7,9 @@ use strongroom_core::schedule::{Now, SourceView};
 use strongroom_core::time::ClusterTimeMs;
 
 /// Minimum interval between two unscheduled runs of a source.
-const PAUSE_MS: u64 = 60_000;
+const PAUSE_MS: u64 = 30_000;
 /// Each failed run doubles the minimum interval between a source's unscheduled runs, up to this many times.
-const DOUBLINGS_MAX: u32 = 4;
+const DOUBLINGS_MAX: u32 = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct JournalRequests {

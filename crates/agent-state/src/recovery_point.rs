@@ -1,5 +1,7 @@
 //! Reads the last recovery point that a stopped agent has saved.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use strongroom_core::codec::Reader;
 use strongroom_core::id::SourceId;
@@ -14,6 +16,8 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 struct Saved {
     confirmed: WallTime,
     tip: (u64, u64, WallTime),
+    #[serde(default)]
+    uncovered: BTreeMap<String, String>,
 }
 
 impl AgentFolder {
@@ -25,6 +29,12 @@ impl AgentFolder {
     /// The journal's base snapshot, its number of segments, and the time until which nothing else happened.
     pub fn journal_tip(&self, source: SourceId) -> Option<(u64, u64, WallTime)> {
         self.saved_recovery(source).map(|saved| saved.tip)
+    }
+
+    /// The classes that the journal lacks, each with the reason.
+    #[doc(hidden)]
+    pub fn uncovered_classes(&self, source: SourceId) -> BTreeMap<String, String> {
+        self.saved_recovery(source).map(|saved| saved.uncovered).unwrap_or_default()
     }
 
     fn saved_recovery(&self, source: SourceId) -> Option<Saved> {

@@ -58,6 +58,10 @@ kinds! {
     UPLOAD_SLOW = "upload_slow", "Raise the agent's bandwidth limit, or widen the source's window with `strongroom source set`.";
     /// An unused replication slot that retains WAL.
     SLOT_NOT_DROPPED = "slot_not_dropped", "The agent retries twice a minute. Its log has the cause, and the file to delete if the server is gone.";
+    /// Committed transactions that a journal has and that its server lacks after a failover.
+    #[doc(hidden)]
+    COMMITS_LOST = "commits_lost", "Run that command on the agent's host, first with --plan. Ids that the server has used again \
+        are conflicts. This finding ends after a day; `strongroom log` keeps the command.";
     /// A depot that is near its configured capacity.
     CAPACITY_LOW = "capacity_low", "Raise capacity_bytes in its config.toml and restart it, or add a depot.";
     /// A depot that can't check its copies of snapshots, or can't record the damage that it finds.

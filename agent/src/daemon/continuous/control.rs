@@ -1,6 +1,7 @@
 //! Synchronises a source's transaction log follower with the source's backups and with the task that supervises
 //! followers.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_retention::journal::Breaches;
+
+use super::loss::Loss;
 
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -41,6 +44,9 @@ pub(super) struct Recovery {
     /// to the mark, and the mark's time.
     pub tip: Option<(u64, u64, WallTime)>,
     pub breaches: Breaches,
+    /// The classes that the journal lacks, each with the reason.
+    #[serde(default)]
+    pub uncovered: BTreeMap<String, String>,
 }
 
 #[derive(Default)]
@@ -59,6 +65,8 @@ pub(super) struct Shared {
     pub failure: Option<(Code, String)>,
     pub recovery: Recovery,
     pub has_undropped_slot: bool,
+    /// The transactions that failovers have lost, each with its description.
+    pub losses: Vec<(Loss, String)>,
 }
 
 impl Shared {

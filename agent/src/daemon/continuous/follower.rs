@@ -2,6 +2,8 @@
 //!
 //! Any failure ends the follower's `Session`. The next session starts from the saved state, as after a process restart.
 
+mod slot;
+
 use std::time::Duration;
 
 use strongroom_backup::snapshot::profile::is_masking;
@@ -13,13 +15,14 @@ use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_host::CorrectedClock;
+use strongroom_host::segments::SegmentName;
 use strongroom_journal::{Change, Entry, Gap, Mark, Position};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_platform::clock::MonotonicTime;
 
 use super::control::{Control, Signals, Stop};
 use super::interval::Interval;
-use super::state::{Observed, Slot, State, Step};
+use super::state::{Observed, State, Step};
 use super::store::{Offer, Store};
 use crate::daemon::job::JobContext;
 use crate::registered::RegisteredSource;
@@ -111,7 +114,9 @@ impl<'a> Session<'a> {
             follower.context.registered(follower.source).attempt(|| "the agent can't read the source's login")?;
         let store = Store::open(follower.context, &source)?;
         let (state, unspooled) = store.load()?;
-        Ok(Self { follower, source, store, state, unspooled, saved_at: None })
+        let session = Self { follower, source, store, state, unspooled, saved_at: None };
+        session.publish_losses();
+        Ok(session)
     }
 
     /// Chooses and performs the follower's next step, such as creating a replication slot or reading the log.
@@ -124,12 +129,19 @@ impl<'a> Session<'a> {
             }
             None => {}
         }
+        if self.is_newly_forked()
+            && let Some(interval) = &mut self.state.interval
+        {
+            interval.is_forked = true;
+            return self.end(Gap::log_lost("the agent's directory was reset to an earlier state"));
+        }
         let (control, interval) = (self.follower.control, self.state.interval.as_ref());
         control.lock().gap = interval.and_then(|it| Some((it.reach(), it.gap.clone()?.0)));
         match self.next_step(signals)? {
             Step::Begin(base) => {
-                let sequence = base.sequence;
+                let newest = base.sequence;
                 self.state.begin(base);
+                let sequence = self.state.earlier.as_ref().map_or(newest, |it| it.base.sequence);
                 self.store.save(&self.state, &[])?;
                 self.store.remove_before(sequence);
                 Ok(())
@@ -148,7 +160,11 @@ impl<'a> Session<'a> {
             Step::Follow => {
                 control.lock().awaits_snapshot = None;
                 self.spool_parts()?;
-                self.follow(signals)?.map_or(Ok(()), |gap| self.end(gap))
+                let Some(gap) = self.follow(signals)? else { return Ok(()) };
+                // If this fails, it is repeated before the new slot is used.
+                let loss = gap.is_log_lost.then(|| self.note_loss(self.log().ok()?.as_ref()).ok()?).flatten();
+                let loss = loss.map(|it| format!(", and {}", it.describe(&self.source.name))).unwrap_or_default();
+                self.end(Gap { reason: format!("{}{loss}", gap.reason), ..gap })
             }
         }
     }
@@ -169,27 +185,16 @@ impl<'a> Session<'a> {
         self.follower.context.transaction_log(&self.source).attempt(|| READ_FAILED)
     }
 
-    fn create_slot(&mut self) -> Result<(), Failure> {
-        let Follower { context, control, source, .. } = *self.follower;
-        let (log, _slots) = (self.log()?, control.lock_slots());
-        control.lock().awaits_snapshot = None;
-        // Ignore a failure to drop the replication slots at the source's former URLs. The supervisor task retries the
-        // drop, and reports if it fails.
-        context.folder.release_former_slots(&self.source, &|former| context.drop_slot(former)).ok();
-        self.state.slot = None;
-        self.store.create_directory()?;
-        self.save()?;
-        context.folder.record_slot(&self.source)?;
-        log.create(source).attempt(|| "the agent can't create the replication slot")?;
-        let missing = log.check(source).attempt(|| READ_FAILED)?.missing;
-        if !missing.is_empty() {
-            let steps: Vec<_> = missing.iter().map(|it| format!("{}: {}", it.problem, it.remedy)).collect();
-            return Err(
-                Failure::new(Code::ContinuousNotReady, "the server lacks a setting or grant").advise(steps.join(" "))
-            );
-        }
-        self.state.slot = Some(Slot { created: context.machine.clock.wall(), url: self.source.facts.url.clone() });
-        self.save()
+    /// Whether a depot has turned out to have segments of this interval that the agent does not know.
+    fn is_newly_forked(&self) -> bool {
+        let (outlet, interval) = (self.follower.outlet, self.state.interval.as_ref().filter(|it| !it.is_forked));
+        outlet.zip(interval).is_some_and(|(outlet, Interval { base, segments, .. })| {
+            outlet.segments.is_forked(SegmentName {
+                base_sequence: base.sequence,
+                base: base.snapshot,
+                number: *segments,
+            })
+        })
     }
 
     /// Reads the transaction log until the journal has a gap, or the follower must choose its next step again. Returns
@@ -201,7 +206,7 @@ impl<'a> Session<'a> {
             return Ok(Some(Gap::new("the agent's cache is damaged")));
         };
         let options = FollowOptions { source: self.follower.source, base: position, schemas, resume: interval.resume };
-        match log.follow(&options).attempt(|| READ_FAILED)? {
+        match log.follow_from(&options, &self.state.bookmark).attempt(|| READ_FAILED)? {
             Following::Gap(gap) => Ok(Some(gap)),
             Following::Reader(mut reader) => match interval.connected(reader.coverage()) {
                 Ok(()) => self.read(reader.as_mut(), signals.captures, &|it| omitted.remove_from(it, &options.schemas)),
@@ -217,13 +222,15 @@ impl<'a> Session<'a> {
         omit_columns: &dyn Fn(&mut Change) -> Result<(), Malformed>,
     ) -> Result<Option<Gap>, Failure> {
         let Follower { context, control, .. } = *self.follower;
+        control.lock().recovery.uncovered = reader.coverage().uncovered;
         let ids = IdFunctions::new(context.folder.profile(), &self.source.secrets.id_key());
         let (mut request, mut is_pending, mut unconfirmed) = (None::<MarkRequest>, false, None);
         loop {
             let (signals, now) = (control.signals(), context.machine.clock.monotonic());
             let is_due =
                 !is_pending && request.is_none_or(|it| it.sync < signals.sync || now.since(it.at) >= MARK_INTERVAL);
-            if signals.stop.is_some() || signals.captures != captures || (is_due && self.has_source_changed()) {
+            let has_changed = is_due && (self.has_source_changed() || self.is_newly_forked());
+            if signals.stop.is_some() || signals.captures != captures || has_changed {
                 return self.save().map(|()| None);
             }
             if is_due {
@@ -250,6 +257,9 @@ impl<'a> Session<'a> {
                 Entry::Mark(mark) => (Some(mark.position), interval.mark(corrected(context, mark), &ids)),
                 entry => (None, interval.push(&entry)),
             };
+            if marked.is_some() || matches!(part, Ok(Some(_))) {
+                self.state.bookmark = reader.bookmark();
+            }
             match &part {
                 Ok(None) => {}
                 Ok(Some(part)) => self.store_part(part)?,

@@ -17,6 +17,7 @@ use strongroom_journal::{Coverage, Entry, EntryTooLarge, Gap, Mark, PART_BYTES_T
 use super::state::Base;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub(super) struct Interval {
     pub base: Base,
     /// The number of finished parts. A part is a batch of journal entries that becomes one segment.
@@ -31,6 +32,10 @@ pub(super) struct Interval {
     pub part_until: Option<WallTime>,
     /// The reason for the gap that ended this journal interval, in two forms: without the class name, and with it.
     pub gap: Option<(String, String)>,
+    /// Whether a depot has another version of this interval, from before the agent's directory was put back to an earlier
+    /// copy. The next snapshot does not absorb it then, so that the depot keeps its segments.
+    #[serde(default)]
+    pub is_forked: bool,
     /// The encoded `Start` entry, kept here until it is written to the first part of the journal.
     start: Vec<u8>,
     /// The last `Mark` entry, encoded, if nothing had changed since the mark before it. It is written to the journal
@@ -64,6 +69,7 @@ impl Interval {
             until: None,
             part_until: None,
             gap: None,
+            is_forked: false,
             start: Vec::new(),
             idle_mark: Vec::new(),
             has_unmarked_parts: false,

@@ -1,6 +1,7 @@
 //! Connects one backup to its source's journal.
 
 use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use strongroom_backup::capture::scan::ScanMode;
 use strongroom_backup::snapshot::profile::{OmittedColumns, is_masking};
 use strongroom_backup::snapshot::recovery_set::corrected;
 use strongroom_backup::snapshot::replay::Parts;
+use strongroom_connector::log::Bookmark;
 use strongroom_connector::source::Finding;
 use strongroom_connector::view_time;
 use strongroom_core::contract::BackupPolicy;
@@ -41,7 +43,7 @@ pub(in crate::daemon) struct SnapshotJournal<'a> {
     store: Option<Store<'a>>,
     /// The log follower's saved state from before the backup opened its consistent view.
     before: State,
-    closed: OnceCell<Interval>,
+    closed: OnceCell<(Interval, Bookmark)>,
 }
 
 impl<'a> SnapshotJournal<'a> {
@@ -75,8 +77,12 @@ impl OpenJournal for SnapshotJournal<'_> {
     fn close(&self) -> Option<ClosedInterval> {
         let store = self.store.as_ref()?;
         let has_caught_up = self.control.sync(CLOSE_TIMEOUT, self.cancel);
-        let interval = store.load().ok()?.0.interval?;
-        let interval = self.closed.get_or_init(|| interval);
+        let State { interval, bookmark, .. } = store.load().ok()?.0;
+        let interval = interval?;
+        let (interval, _) = self.closed.get_or_init(|| (interval, bookmark));
+        if interval.is_forked {
+            return None;
+        }
         let gap = (!has_caught_up).then(|| {
             let ended = interval.gap.clone().map(|(_, with_class)| with_class);
             let failed = || self.control.lock().failure.clone().map(|(_, what)| what);
@@ -85,8 +91,12 @@ impl OpenJournal for SnapshotJournal<'_> {
         Some(ClosedInterval { base: interval.base.snapshot, until: interval.until, gap })
     }
 
+    fn is_history_of(&self, position: &BTreeMap<String, String>) -> bool {
+        self.closed.get().is_none_or(|(_, bookmark)| bookmark.matches(position))
+    }
+
     fn parts(&self) -> Parts<'_> {
-        Box::new(self.store.iter().zip(self.closed.get()).flat_map(|(store, interval)| {
+        Box::new(self.store.iter().zip(self.closed.get()).flat_map(|(store, (interval, _))| {
             let stored =
                 (1..=interval.parts).map(move |number| store.part(&interval.base, number).map(|(part, _)| part));
             stored.chain(Some(interval.tail()).filter(|tail| !tail.is_empty()).map(Ok))
@@ -94,7 +104,7 @@ impl OpenJournal for SnapshotJournal<'_> {
     }
 
     fn offer(&self, snapshot: &Checkpoint, body: &ManifestBody, is_complete: bool) -> Option<IntervalReport> {
-        let (store, previous) = (self.store.as_ref()?, self.closed.get());
+        let (store, previous) = (self.store.as_ref()?, self.closed.get().map(|(interval, _)| interval));
         let opened = view_time::of(&body.source_position).map(|it| corrected(it, &body.clock).hi);
         let started = WallTime(body.clock.wall?.0.saturating_add(body.clock.offset_us.unwrap_or_default()));
         let time = opened.unwrap_or(started);
@@ -173,6 +183,9 @@ impl JobContext {
             }
             self.take_snapshot(options, known, scan, markers, on_findings, Some(control))
         })?;
+        let now = self.machine.clock.wall();
+        let losses = std::mem::take(&mut control.lock().losses).into_iter().filter(|(loss, _)| loss.is_recent(now));
+        outcome.findings.extend(losses.map(|(_, message)| Finding::warning("continuous protection", message)));
         let is_removed = |id| matches!(self.folder.source(id), Ok(None));
         for id in self.folder.sources_with_slots().into_iter().filter(|id| *id == source || is_removed(*id)) {
             if let Err(failure) = self.release_unused_slots(id, id == source && has_journal) {

@@ -1,11 +1,13 @@
 //! The durable state of a transaction log follower, and the choice of its next step.
 
 use serde::{Deserialize, Serialize};
+use strongroom_connector::log::Bookmark;
 use strongroom_core::id::{BlobId, SnapshotId};
 use strongroom_core::time::WallTime;
 use strongroom_journal::Gap;
 
 use super::interval::Interval;
+use super::loss::Loss;
 
 /// A replication slot, or for MySQL the moment from which the binlog is followed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +38,14 @@ pub(super) struct State {
     pub interval: Option<Interval>,
     /// Whether part of the transaction log has been lost since the journal's base snapshot.
     pub needs_full_scan: bool,
+    /// What the readers of this slot have seen, up to the saved parts at least.
+    #[serde(default)]
+    pub bookmark: Bookmark,
+    /// The previous interval of this slot. A promoted replica may lack transactions from before the newest snapshot.
+    #[serde(default)]
+    pub earlier: Option<Interval>,
+    #[serde(default)]
+    pub losses: Vec<Loss>,
 }
 
 /// The current facts about the source on this host, from which the log follower chooses its next step.
@@ -88,6 +98,7 @@ impl State {
     }
 
     pub(super) fn begin(&mut self, base: Base) {
+        self.earlier = self.interval.take().filter(|it| it.base.slot == base.slot);
         (self.interval, self.needs_full_scan) = (Some(Interval::new(base)), false);
     }
 

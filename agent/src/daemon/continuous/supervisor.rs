@@ -12,7 +12,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
 use strongroom_host::CorrectedClock;
-use strongroom_host::problems::Problem;
+use strongroom_host::problems::{Kind, Problem};
 use strongroom_host::residency::source_report;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_platform::clock::{MonotonicTime, pause};
@@ -293,9 +293,15 @@ impl Followers {
         self.lock().iter().filter_map(|(source, it)| Some(source_report(*source, &it.observe(context)?))).collect()
     }
 
-    pub(in crate::daemon) fn problem(&self, context: &JobContext) -> Option<Problem> {
-        let source = *self.lock().iter().find(|(_, it)| it.control.lock().has_undropped_slot)?.0;
-        Some(context.folder.slot_problem(source))
+    pub(in crate::daemon) fn problems(&self, context: &JobContext) -> Vec<Problem> {
+        let (now, mut problems) = (context.machine.clock.wall(), Vec::new());
+        for (source, supervised) in &*self.lock() {
+            let shared = supervised.control.lock();
+            let losses = shared.losses.iter().filter(|(loss, _)| loss.is_recent(now));
+            problems.extend(losses.map(|(_, message)| Kind::COMMITS_LOST.problem(message)));
+            problems.extend(shared.has_undropped_slot.then(|| context.folder.slot_problem(*source)));
+        }
+        problems
     }
 
     /// Stops a source's follower and uploader. The supervisor starts them again if the source's backup policy still

@@ -45,7 +45,7 @@ fn after(newest: &Base) -> Observed<'_> {
 fn following() -> State {
     let mut interval = Interval::new(base(1));
     interval.mark(mark(5, b"base"), &ids()).unwrap();
-    State { slot: Some(slot(1)), interval: Some(interval), needs_full_scan: false }
+    State { slot: Some(slot(1)), interval: Some(interval), ..State::default() }
 }
 
 fn entries(part: &[u8]) -> Vec<Entry> {

@@ -37,7 +37,7 @@ impl Problems for AgentProblems {
             [self.volume.problem(agent.machine().clock.monotonic()), clock, backlog(&status), slow_upload(&status)];
         own.into_iter()
             .flatten()
-            .chain(agent.followers().problem(agent.context()))
+            .chain(agent.followers().problems(agent.context()))
             .chain(problems::logged(Role::Agent))
             .collect()
     }

@@ -5,6 +5,8 @@
 //!   NAME@at:latest    the newest recovery point     NAME@after:ID     the state after it
 //! ```
 //!
+//! An id can be followed by `/SNAPSHOT`. Later snapshots are then ignored, in whose intervals the id may be used again.
+//!
 //! [`crate::read::reader::SnapshotReader::snapshot`] opens these selectors like those of snapshots.
 
 use std::collections::BTreeMap;
@@ -46,6 +48,12 @@ pub fn selector(source: &str, point: &str) -> Result<String, Failure> {
 /// The selector with which the repository is found: for a point, that of the source's newest snapshot.
 pub(crate) fn anchor(selector: &str) -> String {
     split_point(selector).map_or_else(|| selector.to_owned(), |(name, _)| format!("{name}@latest"))
+}
+
+/// Splits `before:ID/SNAPSHOT` and `after:ID/SNAPSHOT` into the point and the snapshot.
+pub(crate) fn split_base(point: &str) -> (&str, Option<&str>) {
+    let split = point.rsplit_once('/').filter(|_| !point.starts_with("at:"));
+    split.map_or((point, None), |(point, base)| (point, Some(base)))
 }
 
 /// Parses the part of a selector after the source's name.

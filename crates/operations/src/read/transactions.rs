@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use strongroom_backup::snapshot::erasure::Eraser;
 use strongroom_backup::snapshot::replay::{
-    Base, ClassCounts, History, IntervalSummary, RecordFilter, TransactionSummary, summarize,
+    Base, ClassCounts, History, IntervalSummary, RecordFilter, Transaction, TransactionSummary, summarize,
 };
 use strongroom_backup::snapshot::spill::SpillArea;
 use strongroom_backup::snapshot::view::SnapshotView;
@@ -135,7 +135,7 @@ pub fn log(client: &Client, request: &LogRequest<'_>) -> Result<TransactionLog, 
         log: TransactionLog { source: journal.name(), ..TransactionLog::default() },
         names: BTreeMap::new(),
         next: None,
-        next_ids: BTreeSet::new(),
+        next_transactions: BTreeMap::new(),
     };
     for sequence in journal.sequences().into_iter().rev() {
         let base = journal.base(sequence)?;
@@ -161,6 +161,12 @@ pub fn log(client: &Client, request: &LogRequest<'_>) -> Result<TransactionLog, 
     listing.finish()
 }
 
+/// Whether two intervals have read one transaction. After a failover, the new primary gives its id to another one.
+const fn is_same(one: &Transaction, other: &Transaction) -> bool {
+    const TOLERANCE_US: u64 = 1_000_000;
+    one.time.0.abs_diff(other.time.0) <= one.error_us.saturating_add(other.error_us).saturating_add(TOLERANCE_US)
+}
+
 /// A log that is being collected, with the newest entries first.
 struct Listing<'a> {
     request: &'a LogRequest<'a>,
@@ -173,7 +179,7 @@ struct Listing<'a> {
     names: BTreeMap<&'a str, Option<Failure>>,
     /// The snapshot after the current interval, and the transactions in its own interval, which overlaps.
     next: Option<Base>,
-    next_ids: BTreeSet<TransactionId>,
+    next_transactions: BTreeMap<TransactionId, Transaction>,
 }
 
 impl<'a> Listing<'a> {
@@ -216,7 +222,8 @@ impl<'a> Listing<'a> {
         let mut newest = VecDeque::new();
         let mut visit = |TransactionSummary { transaction, classes: counts, records, .. }| {
             let is_in_next = self.next.as_ref().is_some_and(|next| next.contains(transaction.id));
-            let is_listed = !is_in_next && self.next_ids.contains(&transaction.id);
+            let is_listed =
+                !is_in_next && self.next_transactions.get(&transaction.id).is_some_and(|it| is_same(it, &transaction));
             let has_class = classes.is_empty() || classes.iter().any(|class| counts.contains_key(*class));
             if is_listed || !has_class || !(self.period.lo..=self.period.hi).contains(&transaction.time) {
                 return;
@@ -250,7 +257,7 @@ impl<'a> Listing<'a> {
             }
         }
         self.log.until = self.log.until.max(interval.until.map(|until| until.min(self.period.hi)));
-        self.next_ids = interval.transactions.iter().map(|it| it.id).collect();
+        self.next_transactions = interval.transactions.iter().map(|it| (it.id, *it)).collect();
         self.next = Some(base);
     }
 

@@ -1,5 +1,5 @@
-//! Takes back one transaction or the changes between two snapshots, or makes them again, in a database that has been
-//! edited since.
+//! Takes back one transaction or the changes between two snapshots or points, or makes them again, in a database that
+//! has been edited since.
 
 mod compat;
 
@@ -20,6 +20,7 @@ use strongroom_journal::TransactionId;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_repository::decryptor::OpenSnapshot;
+use strongroom_repository::manifests::selector::split_point;
 
 use super::Destination;
 use super::adaptation::AdaptationRequest;
@@ -80,22 +81,34 @@ pub struct RevertRange {
 }
 
 impl RevertRange {
-    fn new(ends: &[OpenSnapshot; 2], reapply: bool) -> Self {
+    fn new(ends: &[OpenSnapshot; 2], request: &RevertRequest<'_>) -> Self {
         let ends @ [_, last] = ends.each_ref();
         let [before, after] = ends.map(|it| it.manifest.head().snapshot);
-        let transaction = last.point.as_ref().and_then(|point| point.last);
-        let taken = ends.map(|end| transaction.map_or(end.manifest.head().started, |it| it.time));
-        Self { before, after, reapply, transaction: transaction.map(|it| it.id), taken }
+        let transaction = request.transaction.and(last.point.as_ref()).and_then(|point| point.last);
+        let taken = ends.map(|end| transaction.map_or_else(|| time_of(end), |it| it.time));
+        Self { before, after, reapply: request.reapply, transaction: transaction.map(|it| it.id), taken }
     }
 
-    /// The command for all changes of the range. `to` is quoted already.
-    fn command(&self, source: &str, to: &str) -> String {
+    /// The command for all changes of the range. `typed` is the request's range, and `to` is quoted already.
+    fn command(&self, typed: &str, to: &str) -> String {
         let range = match self.transaction {
-            Some(id) => format!("{} --transaction {}", text::quoted(source), text::quoted(&id.to_string())),
+            Some(id) => format!("{} --transaction {}", text::quoted(typed), text::quoted(&id.to_string())),
+            None if has_point(typed) => text::quoted(typed),
             None => [self.before, self.after].map(text::short).join(".."),
         };
         format!("strongroom revert {range}{} --to {to}", if self.reapply { " --reapply" } else { "" })
     }
+}
+
+fn time_of(end: &OpenSnapshot) -> WallTime {
+    end.point.as_ref().map_or(end.manifest.head().started, |point| point.time)
+}
+
+/// Whether either end of a range is a point in the journal.
+fn has_point(range: &str) -> bool {
+    let is_point = |end: &str| split_point(end).is_some();
+    split_range(range)
+        .is_ok_and(|(earlier, later)| earlier.is_some_and(|earlier| is_point(earlier) || is_point(&later)))
 }
 
 #[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
@@ -170,6 +183,11 @@ pub fn revert_changes(
     }
     let (earlier, later) = split_range(request.range)?;
     let reader = SnapshotReader::open(&later, client)?;
+    if let Some(earlier) = earlier.filter(|_| has_point(request.range)) {
+        let ends = [reader.snapshot(client, earlier)?, reader.snapshot(client, &later)?];
+        require_order(&ends, request.range)?;
+        return run(client, &reader, ends, request, scope, approve);
+    }
     let last = reader.manifests().select(&later)?;
     let first = match earlier {
         Some(selector) => start(client, &reader, selector, last)?,
@@ -179,6 +197,22 @@ pub fn revert_changes(
     open(first)
         .and_then(|first| run(client, &reader, [first, open(last)?], request, scope, approve))
         .map_err(|failure| Diagnosis::of(client, &reader, last.head(), &failure).advise(failure))
+}
+
+/// Refuses a range with a point unless it leads forwards in one source.
+fn require_order(ends: &[OpenSnapshot; 2], range: &str) -> Result<(), Failure> {
+    let [first, last] = ends.each_ref().map(|end| {
+        let head = end.manifest.head();
+        (head.source, (head.sequence, end.point.as_ref().map_or(0, |point| point.transactions)))
+    });
+    let (what, advice) = if first.0 != last.0 {
+        ("has ends in two sources", "Name two points of one source.")
+    } else if first.1 > last.1 {
+        ("ends before it begins", "Name the earlier point first. To make the changes again, add --reapply.")
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new(Code::Usage, format!("the range {range} {what}")).advise(advice))
 }
 
 /// The selectors of the points before and after a transaction.
@@ -257,11 +291,12 @@ fn run(
 ) -> Result<Option<PartialReport>, Failure> {
     let began = client.clock.monotonic();
     let RevertRequest { reapply, values, ignored_columns, to, on_conflict, .. } = *request;
-    let range @ RevertRange { before, after, transaction, .. } = RevertRange::new(&ends, reapply);
+    let range @ RevertRange { before, after, transaction, .. } = RevertRange::new(&ends, request);
     let [first, last] = ends;
-    let key_changes = key_changes(client, reader, &last)?;
+    let key_changes = transaction.map(|_| key_changes(client, reader, &last)).transpose()?.unwrap_or_default();
+    let points = (transaction.is_none() && has_point(request.range)).then(|| exact_range([&first, &last]));
     // A rollback usually goes to the snapshot before the accident, at which the lost work begins.
-    let baseline = predecessor(reader, &first.manifest).ok().filter(|_| reapply && transaction.is_none());
+    let baseline = predecessor(reader, &first.manifest).ok().filter(|_| reapply && first.point.is_none());
     let (purpose, wanted, mut other) =
         if reapply { (Purpose::Reapply, last, first) } else { (Purpose::Revert, first, last) };
     let run = SnapshotRun::of(client, reader, wanted, to)?;
@@ -310,13 +345,23 @@ fn run(
         .with_erasures(run.eraser.as_deref(), wanted.head().sequence)
         .with_finding(run.suspicion().filter(|_| !reapply));
 
-    let what = transaction.map_or_else(|| format!("{before}..{after}"), |id| format!("transaction {id}"));
+    let what =
+        transaction.map(|id| format!("transaction {id}")).or(points).unwrap_or_else(|| format!("{before}..{after}"));
     let mut details = vec![format!("{} {what}", if reapply { "reapply" } else { "revert" })];
     details.extend(selected.into_iter().chain(adaptation.details()));
     details.extend(on_conflict.map(|rule| format!("--on-conflict {rule:?}").to_lowercase()));
     details.extend(to.role.map(|role| format!("--role {role}")));
     let report = run.run(&records, details, request.is_plan_only, &|subject, plan| approve(range, subject, plan))?;
     Ok(report.map(|report| PartialReport { took: client.clock.monotonic().since(began), ..report }))
+}
+
+/// Describes a range with a point for its approver, in terms that don't move as the journal grows.
+fn exact_range(ends: [&OpenSnapshot; 2]) -> String {
+    let end = |it: &OpenSnapshot| {
+        let transactions = it.point.as_ref().map_or(0, |point| point.transactions);
+        format!("{} and {}", it.manifest.head().snapshot, text::plural(transactions, "transaction", "transactions"))
+    };
+    ends.map(end).join(" to ")
 }
 
 /// The filter for a scope, the chosen events if it has any, and its description for an approver.

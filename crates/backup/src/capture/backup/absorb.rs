@@ -1,5 +1,7 @@
 //! Stores the journal's open interval in a snapshot's packs, and checks it against that snapshot.
 
+use std::collections::BTreeMap;
+
 use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::{AbsorbedJournal, JournalCheck, JournalPart, ManifestBody};
 use strongroom_core::time::WallTime;
@@ -20,6 +22,11 @@ const COMPRESSION_LEVEL: i32 = 5;
 pub trait OpenJournal {
     /// Waits until the open interval has every transaction of the new snapshot, and returns it.
     fn close(&self) -> Option<ClosedInterval>;
+
+    /// Whether that interval was read from the server and the history that a snapshot's position describes.
+    fn is_history_of(&self, _position: &BTreeMap<String, String>) -> bool {
+        true
+    }
 
     /// The parts of the interval that [`Self::close`] returned.
     fn parts(&self) -> Parts<'_>;
@@ -71,6 +78,10 @@ impl<'a> Absorbed<'a> {
     /// Replays the interval over the cached previous snapshot, and compares the result with the new one.
     pub(super) fn check(&self, new: &ManifestBody, step: &DetectionStep<'_>) -> AbsorbedJournal {
         let mut record = self.record.clone();
+        if record.gap.is_none() && !self.journal.is_history_of(&new.source_position) {
+            let reason = "the next snapshot was taken from another server".to_owned();
+            (record.gap, record.check) = (Some(reason.clone()), JournalCheck::Unchecked(reason));
+        }
         if record.gap.is_none()
             && let Some((cache, previous)) = step.cache.as_ref().zip(step.previous())
             && let Ok(base) = SnapshotView::new(cache, step.job.ids, &previous)

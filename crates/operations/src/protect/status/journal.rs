@@ -59,6 +59,31 @@ pub fn add_saved_progress(client: &Client, overview: &mut Overview) {
     }
 }
 
+/// A class whose changes a source's journal lacks.
+#[doc(hidden)]
+#[derive(Clone, Debug, serde::Serialize, schemars::JsonSchema)]
+#[non_exhaustive]
+pub struct UncoveredClass {
+    /// The source's name.
+    pub source: String,
+    /// The class. At every recovery point it is as old as the preceding snapshot.
+    pub class: String,
+    /// Why the server's log does not describe it.
+    pub reason: String,
+}
+
+/// The classes that the journals of this host's agent lack. The coordinator knows no class names.
+#[doc(hidden)]
+pub fn uncovered(client: &Client, overview: &Overview) -> Vec<UncoveredClass> {
+    let continuous = overview.sources.iter().filter(|it| it.journal.is_some());
+    let mut found = Vec::new();
+    for (name, id) in continuous.filter_map(|it| Some((&it.name, it.source.parse().ok()?))) {
+        let classes = client.local_agent().ok().flatten().into_iter().flat_map(|agent| agent.uncovered_classes(id));
+        found.extend(classes.map(|(class, reason)| UncoveredClass { source: name.clone(), class, reason }));
+    }
+    found
+}
+
 /// The message and the next step for a continuous source that exceeds its RPO.
 pub(super) fn breach(source: &SourceSeen, is_room: bool) -> Option<(String, String)> {
     let journal = source.journal.as_ref().filter(|it| source.debt_ms > 0 && it.lag_ms.is_some())?;

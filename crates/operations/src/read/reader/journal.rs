@@ -157,7 +157,7 @@ impl<'a> SourceJournal<'a> {
     fn loose(&self, base: &ManifestHead) -> Result<StoredInterval<'_>, Failure> {
         let chain = self.chain(base)?;
         let (gap, intact) = (chain.damage.clone(), chain.intact);
-        let tip = self.tip.filter(|(sequence, number, _)| *sequence == base.sequence && *number <= intact as u64);
+        let tip = self.tip.filter(|(sequence, number, _)| *sequence == base.sequence && *number == intact as u64);
         let parts: Parts<'_> = if chain.parts.is_some() {
             Box::new((0..intact).filter_map(move |at| chain.parts.as_ref()?.get(at).cloned().map(Ok)))
         } else {

@@ -26,10 +26,17 @@ impl SnapshotReader {
         let Some((name, rest)) = split_point(selector) else {
             return self.decryptor().snapshot(self.manifests(), manifest);
         };
+        let (rest, base) = point::split_base(rest);
+        let base = base.map(|id| self.manifests().select(id)).transpose()?;
+        if base.is_some_and(|it| it.head().source != manifest.head().source) {
+            return Err(Failure::new(Code::Usage, format!("{selector} ends with a snapshot of another source"))
+                .advise(format!("Take an id from `strongroom snapshots {name}`.")));
+        }
         let target = point::parse(rest, client.clock.wall())?;
         let progress = Arc::default();
         let _tracker = client.track(Operation::Query, format!("replaying the journal of {name}"), &progress);
         let journal = SourceJournal::open(client, self, manifest.head().source)?.heeding(Arc::clone(&progress));
+        let journal = journal.up_to(base.map_or(u64::MAX, |it| it.head().sequence));
         journal.replay(locate(&journal, target)?)
     }
 
