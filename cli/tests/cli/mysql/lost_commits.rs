@@ -27,6 +27,11 @@ fn snapshot(server: &Server) -> FollowOptions {
     FollowOptions { source: SourceId([1; 16]), base: view.facts().position.clone(), schemas, resume: None }
 }
 
+fn create_databases(server: &Server) {
+    server.create("cmdb", HOSTS);
+    server.create("other", HOSTS);
+}
+
 /// Commits transactions in `cmdb`, with one in another database after each.
 fn insert(server: &Server, count: usize) {
     server.query("cmdb", "INSERT INTO host VALUES (); INSERT INTO other.host VALUES ();".repeat(count));
@@ -55,7 +60,7 @@ fn a_promoted_replica_lacks_the_transactions_that_it_did_not_receive() {
     for installation in installations("a_promoted_replica_lacks_the_transactions_that_it_did_not_receive") {
         let mut pair = Pair::start(&installation);
         let primary = &pair.primary.server;
-        ["cmdb", "other"].iter().for_each(|database| primary.create(database, HOSTS));
+        create_databases(primary);
         let first = snapshot(primary);
         insert(primary, 2);
         pair.catch_up();
@@ -91,7 +96,7 @@ fn slow_an_earlier_disk_copy_lacks_transactions_although_it_has_reused_their_gti
         let mut pair = Pair::start(&installation);
         pair.pause();
         let server = &mut pair.primary.server;
-        ["cmdb", "other"].iter().for_each(|database| server.create(database, HOSTS));
+        create_databases(server);
         let copy = server.stop_and_copy();
         server.restart(&[]);
         let base = snapshot(server);
