@@ -18,6 +18,7 @@
 #   slow         all other tests that are marked as slow
 #   postgresql   the PostgreSQL tests on other server versions, and restores from each version into newer ones
 #   mysql        the MySQL tests on MySQL 8.0, 8.4 and 9 and MariaDB 11.8, and restores between all of them
+#   topology     switchovers, failovers and pauses on streaming replicas, Patroni, MySQL and MariaDB replicas, and Galera
 #   opensearch   the OpenSearch tests on OpenSearch 3; `slow` uses OpenSearch 2
 #   samba        Active Directory, on a Samba domain controller; needs root
 #   packages     install, upgrade and removal of the packages on a clean Debian
@@ -45,7 +46,7 @@ set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
-readonly FULL_PARTS=(sweeps kills mutants seeds unattended upgrade docs slow postgresql mysql opensearch samba packages ansible kubernetes image fips airflow pipelines applications fuzz)
+readonly FULL_PARTS=(sweeps kills mutants seeds unattended upgrade docs slow postgresql mysql topology opensearch samba packages ansible kubernetes image fips airflow pipelines applications fuzz)
 readonly USAGE="usage: scripts/check.sh [--no-install] [--rotate=SECONDS | --full [--again] [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
 
 # Filters of nextest for the parts that have a name of their own.
@@ -55,8 +56,9 @@ readonly MUTANTS='test(/^mutants::/)'
 readonly UNATTENDED='test(unattended)'
 readonly SAMBA='test(/^api::ldap::active_directory::/)'
 readonly UPGRADE='test(/^releases::rolling_upgrade::/)'
+readonly TOPOLOGY='test(/^continuous::topology::slow::/) | test(a_synchronised_failover_slot)'
 
-readonly SLOW="not (default() | $KILLS | $MUTANTS | $SIMULATIONS | $UNATTENDED | $UPGRADE | $SAMBA)"
+readonly SLOW="not (default() | $KILLS | $MUTANTS | $SIMULATIONS | $UNATTENDED | $UPGRADE | $SAMBA | $TOPOLOGY)"
 readonly SLOW_SHARDS=16 SHARD_SECONDS_MIN=90
 # The exit code of a check for which the rotation had no time.
 readonly OUT_OF_TIME=75
@@ -285,7 +287,7 @@ part_postgresql() {
         names+=" $(program_version "$server/bin/postgres")"
         STRONGROOM_PG_BIN=$server/bin STRONGROOM_PG_SERVERS=$server check "tests on $(server_name "$server")" test_other_server
         STRONGROOM_PG_BIN=$server/bin STRONGROOM_PG_SERVERS=$server check "continuous protection on $(server_name "$server")" \
-            run_tests 'test(/^continuous::.*(postgres|every_reader_opens|the_slot_follows|a_dropped_table)/)'
+            run_tests "test(/^continuous::.*(postgres|every_reader_opens|the_slot_follows|a_dropped_table)/) - ($TOPOLOGY)"
     done
     check "restores into newer versions:$names" test_upgrades
 }
@@ -300,7 +302,7 @@ part_mysql() {
             servers+="${servers:+:}$CACHE/$name"
             name=$(server_name "$CACHE/$name") versions+=" ${name#* }"
             STRONGROOM_MYSQL_SERVERS=${servers##*:} check "tests on $name" \
-                run_tests 'test(mysql) | test(/^catalogs::/) | test(a_lost_segment_ends_the_journal_)'
+                run_tests "test(mysql) - ($TOPOLOGY) | test(/^catalogs::/) | test(a_lost_segment_ends_the_journal_)"
         else
             echo "tests on $name: it is not installed" >>"$STRONGROOM_NOT_RUN_FILE"
         fi
@@ -309,6 +311,23 @@ part_mysql() {
     note_servers "$servers"
     STRONGROOM_MYSQL_SERVERS=$servers:${STRONGROOM_MYSQL_SERVERS:-/usr} check "restores between products:$versions" \
         run_tests 'test(/^mysql::products::/)'
+}
+
+# The tests print how long each event interrupted protection.
+part_topology() {
+    local -x NEXTEST_PROFILE=exhaustive NEXTEST_SUCCESS_OUTPUT=final
+    build_tests
+    local newest=${POSTGRESQL_VERSIONS##* } mysql=$CACHE/mysql-$TOPOLOGY_MYSQL_VERSION
+    [[ ! -x $scratch/patroni/bin/patroni ]] || local -x STRONGROOM_PATRONI=$scratch/patroni
+    check "topologies" run_tests "($TOPOLOGY) & test(::slow::)"
+    newest=$(server_directory "postgresql-$newest")
+    if [[ -x $newest/bin/initdb && -x $mysql/bin/mysqld ]]; then
+        note_servers "$newest:$mysql"
+        STRONGROOM_PG_SERVERS=$newest STRONGROOM_MYSQL_SERVERS=$mysql \
+            check "topologies on $(server_name "$newest") and $(server_name "$mysql")" run_tests "($TOPOLOGY) - test(patroni) - test(galera)"
+    else
+        echo "topologies on the newest PostgreSQL and on MySQL: they are not installed" >>"$STRONGROOM_NOT_RUN_FILE"
+    fi
 }
 
 part_opensearch() {

@@ -163,6 +163,7 @@ require_for_part() {
             ;;
         postgresql | image) for version in $POSTGRESQL_VERSIONS; do require_postgresql "$version"; done ;;
         mysql) require_other_mysql_servers ;;
+        topology) require_topologies ;;
         slow) require_opensearch "$OPENSEARCH_VERSION" 21 ;;
         opensearch) require_opensearch "$NEWER_OPENSEARCH_VERSION" 25 ;;
         kubernetes) require_conda_packages "the tools for deploy/$1" "$CACHE/$1-tools" "${KUBERNETES_TOOLS[@]}" ;;
@@ -184,6 +185,13 @@ require_applications() {
     local artifact=io.github.marquezproject:marquez-api:$MARQUEZ_VERSION
     [[ -f $CACHE/marquez/marquez-api-$MARQUEZ_VERSION.jar ]] || provide optional Marquez mvn \
         "copy the jar of $artifact from Maven Central to $CACHE/marquez" install_jar "$artifact" "$CACHE/marquez"
+}
+
+# Root's tests run Patroni as the user postgres, who can read the system's Python and the scratch directory.
+require_topologies() {
+    PATH=/usr/bin:$PATH require_python_packages optional "$scratch/patroni" scripts/patroni.txt
+    require_postgresql "${POSTGRESQL_VERSIONS##* }"
+    require_mysql "$TOPOLOGY_MYSQL_VERSION"
 }
 
 # Takes the versions of OpenSearch and of Java.
@@ -234,6 +242,9 @@ require_system_packages() {
         { php --ri dom && php --ri mbstring && php --ri bcmath && php --ri pgsql; } >/dev/null 2>&1 ||
             missing+=(php-cli php-xml php-mbstring php-bcmath php-pgsql)
         has mvn || missing+=(maven)
+    fi
+    if is_chosen topology; then
+        /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
     fi
     if is_chosen samba; then
         [[ -x /usr/sbin/samba && -d /usr/share/samba/setup ]] ||

@@ -6,6 +6,7 @@
 readonly POSTGRESQL_VERSIONS="13 14 15 16 17 18"
 # From conda-forge.
 readonly MYSQL_VERSIONS="8.0 8.4 9"
+readonly TOPOLOGY_MYSQL_VERSION=8.4
 # The MariaDB of a newer Debian release.
 readonly NEWER_MARIADB_VERSION=11.8 NEWER_MARIADB_RELEASE=trixie
 
@@ -103,12 +104,15 @@ require_current_servers() {
     [[ -n ${STRONGROOM_MYSQL_SERVERS-} ]] || require_mariadb
 }
 
+require_mysql() {
+    local version
+    version=$(conda_version "mysql-server=$1")
+    require_conda_packages "MySQL ${version:-$1}" "$CACHE/mysql-$1" mysql-{server,client}="${version:-$1}"
+}
+
 require_other_mysql_servers() {
-    local series version directory=$CACHE/mariadb-$NEWER_MARIADB_VERSION
-    for series in $MYSQL_VERSIONS; do
-        version=$(conda_version "mysql-server=$series")
-        require_conda_packages "MySQL ${version:-$series}" "$CACHE/mysql-$series" mysql-{server,client}="${version:-$series}"
-    done
+    local series directory=$CACHE/mariadb-$NEWER_MARIADB_VERSION
+    for series in $MYSQL_VERSIONS; do require_mysql "$series"; done
     # The archive of another release is not in apt's lists, so a copy that is a day old is fetched again.
     local install=(scripts/install-mariadb.sh "$NEWER_MARIADB_RELEASE" "$directory")
     [[ -x $directory/sbin/mariadbd && -n $(find "$directory/sbin/mariadbd" -mtime -1) ]] ||

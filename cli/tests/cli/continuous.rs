@@ -6,6 +6,7 @@ mod fixture;
 mod follower;
 mod golden;
 mod history;
+mod topology;
 mod transactions;
 mod policy;
 mod postgres_replace;

@@ -17,6 +17,7 @@ pub mod emulator;
 #[doc(hidden)]
 pub mod engine;
 pub mod faketime;
+pub mod forwarder;
 pub mod http;
 #[cfg(feature = "installation")]
 pub mod installation;
@@ -24,6 +25,7 @@ pub mod mysql;
 pub mod noise;
 pub mod not_run;
 pub mod opensearch;
+pub mod patroni;
 pub mod port;
 pub mod postgres;
 pub mod simplesamlphp;

@@ -6,6 +6,8 @@
 //! as root, so root's tests run it as the user `postgres`. Its data folder is a copy of one that `initdb` made once for
 //! all tests of a build.
 
+mod replication;
+
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -59,7 +61,7 @@ pub fn is_installed() -> bool {
     !binaries().is_empty()
 }
 
-fn binaries() -> Vec<PathBuf> {
+pub(crate) fn binaries() -> Vec<PathBuf> {
     if let Some(servers) = std::env::var_os("STRONGROOM_PG_SERVERS") {
         return std::env::split_paths(&servers).map(|folder| folder.join("bin")).collect();
     }
@@ -194,14 +196,14 @@ impl Cluster {
 
     /// Kills the server, and starts it again as a standby without a primary: it replays what it had, and never hears more.
     pub fn fall_behind(&self) {
-        self.server_tool("pg_ctl", &["-D", &self.data(), "-m", "immediate", "-w", "stop"]);
+        self.stop("immediate");
         self.start_recovering("standby.signal");
     }
 
     /// Stops the server, and starts it again as one that recovers: to the end (`recovery.signal`), which begins a new
     /// timeline, or for ever (`standby.signal`).
     pub fn recover(&self, signal: &str) {
-        self.server_tool("pg_ctl", &["-D", &self.data(), "-m", "fast", "-w", "stop"]);
+        self.stop("fast");
         self.start_recovering(signal);
         if signal == "recovery.signal" {
             // It takes connections before it has recovered.
@@ -210,11 +212,9 @@ impl Cluster {
     }
 
     fn start_recovering(&self, signal: &str) {
-        let data = self.data();
         append(&self.folder.path().join("data/postgresql.conf"), "restore_command = 'false'\n");
         std::fs::write(self.folder.path().join("data").join(signal), "").unwrap();
-        let log = self.folder.path().join("server.log").display().to_string();
-        self.server_tool("pg_ctl", &["-D", &data, "-l", &log, "-w", "-t", "60", "start"]);
+        self.resume();
     }
 
     /// The directory that holds the server's Unix socket.
@@ -397,7 +397,9 @@ impl Drop for Holder {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        self.server_tool("pg_ctl", &["-D", &self.data(), "-m", "immediate", "-w", "stop"]);
+        if self.folder.path().join("data/postmaster.pid").exists() {
+            self.stop("immediate");
+        }
     }
 }
 
@@ -408,12 +410,12 @@ fn template_directory() -> PathBuf {
     directory
 }
 
-fn is_root() -> bool {
+pub(crate) fn is_root() -> bool {
     let output = Command::new("id").arg("-u").output().unwrap();
     String::from_utf8_lossy(&output.stdout).trim() == "0"
 }
 
-fn run(command: &mut Command) {
+pub(crate) fn run(command: &mut Command) {
     let status = command.status().unwrap();
     assert!(status.success(), "{command:?}");
 }

@@ -14,6 +14,7 @@ use strongroom_core::contract::BackupPolicy;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
+use strongroom_core::time::WallTime;
 use strongroom_host::CorrectedClock;
 use strongroom_host::segments::SegmentName;
 use strongroom_journal::{Change, Entry, Gap, Mark, Position};
@@ -206,7 +207,7 @@ impl<'a> Session<'a> {
             return Ok(Some(Gap::new("the agent's cache is damaged")));
         };
         let options = FollowOptions { source: self.follower.source, base: position, schemas, resume: interval.resume };
-        match log.follow_from(&options, &self.state.bookmark).attempt(|| READ_FAILED)? {
+        match log.follow_from(&options, &self.state.bookmark).map_err(read_failure)? {
             Following::Gap(gap) => Ok(Some(gap)),
             Following::Reader(mut reader) => match interval.connected(reader.coverage()) {
                 Ok(()) => self.read(reader.as_mut(), signals.captures, &|it| omitted.remove_from(it, &options.schemas)),
@@ -276,7 +277,7 @@ impl<'a> Session<'a> {
     /// may be unsaved although `status` has already shown it as a recovery point.
     fn fail<T>(&mut self, error: SourceError) -> Result<T, Failure> {
         self.save()?;
-        Err(error).attempt(|| READ_FAILED)
+        Err(read_failure(error))
     }
 
     fn has_source_changed(&self) -> bool {
@@ -304,7 +305,7 @@ impl<'a> Session<'a> {
         saved: Option<Position>,
         captures: u64,
     ) -> Result<(), Failure> {
-        let Follower { control, outlet, .. } = *self.follower;
+        let Follower { context, control, outlet, .. } = *self.follower;
         // Check for a running backup only after the `Mark` entry has arrived. A backup that opens its consistent view
         // later sees everything before the mark, so the log position is then safe to acknowledge.
         let signals = control.signals();
@@ -312,9 +313,10 @@ impl<'a> Session<'a> {
             reader.acknowledge(position).attempt(|| READ_FAILED)?;
         }
         let Some(Interval { base, segments, until, .. }) = &self.state.interval else { return Ok(()) };
+        // The mark of a lagging replica is older than its request.
         if let Some(outlet) = outlet.filter(|it| base.is_complete && it.snapshots.delivered() >= base.sequence) {
             control.lock().recovery.tip = until.map(|until| (base.sequence, *segments, until));
-            outlet.segments.note_caught_up(request.at);
+            outlet.segments.note_caught_up(until.map_or(request.at, |until| request.at.min(monotonic(context, until))));
         }
         control.update(|shared| {
             (shared.answered, shared.synced) = (request.sync, request.sync);
@@ -378,6 +380,25 @@ impl<'a> Session<'a> {
             self.save()?;
         }
     }
+}
+
+/// `status` shows only the outermost message. That of a server which is behind names no address, so it is included.
+fn read_failure(error: SourceError) -> Failure {
+    let what = match &error {
+        SourceError::Engine { code: Code::SourceBehind, message, .. } => {
+            format!("the server is not current: {message}")
+        }
+        _ => READ_FAILED.to_owned(),
+    };
+    Failure::because(error.code(), what, error)
+}
+
+/// Converts a corrected time in the past to this host's monotonic clock.
+fn monotonic(context: &JobContext, time: WallTime) -> MonotonicTime {
+    let (ahead_us, _) = context.corrected.as_ref().and_then(CorrectedClock::ahead).unwrap_or_default();
+    let now = context.machine.clock.reading();
+    let age_us = u64::try_from(now.wall.0.saturating_sub(ahead_us).saturating_sub(time.0)).unwrap_or_default();
+    MonotonicTime::from_nanos(now.monotonic.nanos().saturating_sub(age_us.saturating_mul(1_000)))
 }
 
 /// Adds this host's clock offset and error bound to the database server's offset and error bound, which `mark` already

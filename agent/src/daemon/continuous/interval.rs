@@ -26,6 +26,9 @@ pub(super) struct Interval {
     pub segments: u64,
     pub last_segment: Option<HeadHash>,
     pub resume: Option<Position>,
+    /// The position of the first `Mark` entry, which an idle source does not store.
+    #[serde(default)]
+    pub first_mark: Option<Position>,
     /// `until` is the corrected time of the last `Mark` entry. `part_until` is the corrected time of the last mark in
     /// the newest finished part of the journal.
     pub until: Option<WallTime>,
@@ -66,6 +69,7 @@ impl Interval {
             segments: 0,
             last_segment: None,
             resume: None,
+            first_mark: None,
             until: None,
             part_until: None,
             gap: None,
@@ -125,6 +129,7 @@ impl Interval {
             self.part_until = Some(until);
             Some(part)
         };
+        self.first_mark.get_or_insert(position);
         (self.resume, self.until) = (Some(position), Some(until));
         (self.sequences, self.has_unmarked_parts) = (sequences, false);
         Ok(part)

@@ -57,22 +57,26 @@ pub(super) struct Commits {
     /// The commits before this index are confirmed.
     confirmed: usize,
     open: Option<TransactionId>,
-    /// The lowest position of a commit or mark.
+    /// The position after which no commit is missing.
     lowest: Option<Position>,
 }
 
 impl Commits {
+    /// No commits yet. Those that will be added are complete after the position of a mark, if that is known.
+    pub(super) fn after(mark: Option<Position>) -> Self {
+        Self { lowest: mark, ..Self::default() }
+    }
+
     /// Adds the next entry of the interval after the snapshot `base`.
     pub(super) fn add(&mut self, base: SnapshotId, entry: &Entry) {
         match entry {
             Entry::Begin(id) => self.open = Some(*id),
             Entry::Commit(commit) => {
-                self.lowest.get_or_insert(commit.position);
+                self.lowest = Some(self.lowest.map_or(commit.position, |it| it.min(commit.position)));
                 let id = self.open.take().filter(|id| self.known.insert(*id));
                 self.all.extend(id.map(|id| (id, commit.position, None)));
             }
-            Entry::Mark(mark) => {
-                self.lowest.get_or_insert(mark.position);
+            Entry::Mark(_) => {
                 self.all.iter_mut().skip(self.confirmed).for_each(|(.., interval)| *interval = Some(base));
                 self.confirmed = self.all.len();
             }
@@ -107,7 +111,7 @@ mod tests {
 
     /// Two overlapping intervals, in which each transaction commits at the position of its id. No mark confirms 50.
     fn commits() -> Commits {
-        let mut commits = Commits::default();
+        let mut commits = Commits::after(Some(Position(8)));
         for (base, ids, is_marked) in [(1, &[10, 20, 30][..], true), (2, &[30, 40], true), (2, &[50], false)] {
             let (base, time) = (SnapshotId([base; 16]), WallTime(0));
             for id in ids {
@@ -125,6 +129,7 @@ mod tests {
     #[test]
     fn a_loss_counts_each_confirmed_transaction_once() {
         let lost = |divergence| commits().loss(divergence, WallTime(0)).map(|it| (it.transactions, it.is_partial));
+        assert_eq!(lost(Divergence::After(Position(9))), Some((4, false)));
         let after = [5, 10, 39, 40].map(|branch| lost(Divergence::After(Position(branch))));
         assert_eq!(after, [Some((4, true)), Some((3, false)), Some((1, false)), None]);
         assert_eq!(

@@ -30,9 +30,15 @@ pub(crate) struct Continuous {
 impl Continuous {
     /// Starts a room with `up`, and waits until its journal runs.
     pub(crate) fn up(database: Database) -> Self {
+        let url = database.url("cmdb");
+        Self::up_at(database, &url)
+    }
+
+    /// The same for a source at another URL.
+    pub(crate) fn up_at(database: Database, url: &str) -> Self {
         let place = Arc::new(Place::empty());
         place.run(&["init"]).done();
-        place.run(&["source", "add", "cmdb", &database.url("cmdb")]).done();
+        place.run(&["source", "add", "cmdb", url]).done();
         place.run(&["source", "set", "cmdb", "--continuous", "--at", &distant_time()]).done();
         let this = Self { running: Some(Running::up(&place)), site: None, place, database };
         this.sync();

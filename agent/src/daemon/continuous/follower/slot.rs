@@ -64,8 +64,9 @@ impl Session<'_> {
             return Ok(None);
         }
         let Some(divergence) = log.divergence(&self.state.bookmark).attempt(|| READ_FAILED)? else { return Ok(None) };
-        let mut commits = Commits::default();
-        for interval in self.state.earlier.iter().chain(&self.state.interval) {
+        let intervals = self.state.earlier.iter().chain(&self.state.interval);
+        let mut commits = Commits::after(intervals.clone().find_map(|it| it.first_mark));
+        for interval in intervals {
             // A damaged part ends its interval, as it does for a restore.
             for (part, _) in (1..=interval.parts).map_while(|number| self.store.part(&interval.base, number).ok()) {
                 Entries::new(&part).map_while(Result::ok).for_each(|entry| commits.add(interval.base.snapshot, &entry));
