@@ -146,6 +146,9 @@ fn slow_an_agent_that_is_put_back_with_its_database_starts_a_new_interval() {
         it.site.as_mut().unwrap().start("a1");
         insert(server(&it), "undone");
         let before = settled_time(&it);
+        // Only the agent knows that an idle source has not changed since its last segment.
+        insert(server(&it), "last");
+        it.sync();
 
         it.site.as_mut().unwrap().kill("a1");
         server(&it).stop("immediate");
