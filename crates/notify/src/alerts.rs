@@ -20,7 +20,7 @@ use strongroom_operations::protect::status::retention::{DELETION_PAUSED, is_paus
 use strongroom_operations::read::suspect::{REFERENCES_BROKEN, SUSPECT_SNAPSHOT};
 
 /// The kinds of finding that are reported at once.
-const IMMEDIATE: [&str; 8] = [
+const IMMEDIATE: [&str; 9] = [
     RUN_FAILED,
     DRILL_FAILED,
     Kind::VOLUME_FULL.name,
@@ -29,6 +29,7 @@ const IMMEDIATE: [&str; 8] = [
     LOGIN_EXPIRING,
     CHANGES_MISSED,
     JOURNAL_MISMATCH,
+    Kind::COMMITS_LOST.name,
 ];
 /// How long any other problem must last to be reported. Restarts and elections take less.
 const GRACE_US: i64 = 30_000_000;
@@ -291,6 +292,9 @@ impl Alerts {
                 }
                 _ if event.kind.as_deref() == Some(JOURNAL_MISMATCH) => {
                     "its journal has no new mismatch; the gap remains".to_owned()
+                }
+                _ if event.kind.as_deref() == Some(Kind::COMMITS_LOST.name) => {
+                    "no further commits were lost; `strongroom log` has the command for the earlier ones".to_owned()
                 }
                 _ if event.kind.as_deref() == Some(JOURNAL_INTERRUPTED) => {
                     "its journal is no longer interrupted; any gap remains".to_owned()

@@ -6,6 +6,7 @@ use super::lost_commits;
 use crate::continuous::database::Database;
 use crate::continuous::fixture::Continuous;
 use crate::mysql::assert_prints;
+use crate::support::webhook::Webhook;
 use crate::up::{Running, wait_for};
 
 const SCRIPT: &str = "CREATE TABLE ci (id serial PRIMARY KEY, name text); INSERT INTO ci (name) VALUES ('first');
@@ -18,11 +19,12 @@ fn server(it: &Continuous) -> &Cluster {
     server
 }
 
-/// A continuous source whose URL lists a primary and its standby, and that standby.
+/// A continuous source with a read-only login, whose URL lists a primary and its standby, and that standby.
 fn with_standby(database: Database) -> (Continuous, Cluster) {
     let Database::Postgres(primary) = &database else { unreachable!() };
+    primary.psql("cmdb", "CREATE ROLE backup LOGIN REPLICATION; GRANT SELECT ON ci, ci_id_seq, cache TO backup");
     let standby = primary.standby();
-    let url = standby.url_with(primary, "cmdb");
+    let url = standby.url_with(primary, "cmdb").replace("user=postgres", "user=backup");
     (Continuous::up_at(database, &url), standby)
 }
 
@@ -47,6 +49,9 @@ fn names_at(it: &Continuous, server: &Cluster, time: &str) -> String {
 fn commits_that_a_failover_loses_are_reported_and_applied_again() {
     for database in Database::postgres("commits_that_a_failover_loses_are_reported_and_applied_again", SCRIPT) {
         let (it, standby) = with_standby(database);
+        let webhook = Webhook::start();
+        it.run(&format!("notify set --webhook {}", webhook.url())).done();
+        it.run(&format!("source set cmdb --write-url {}", standby.url_with(server(&it), "cmdb"))).done();
         insert(server(&it), "replicated");
         it.sync();
         standby.catch_up_with(server(&it));
@@ -62,6 +67,7 @@ fn commits_that_a_failover_loses_are_reported_and_applied_again() {
 
         let (message, command) = lost_commits(&it);
         assert!(message.contains("has lost 3 committed transactions. "), "{message}");
+        wait_for(&it.place, "a notification", || webhook.events("warning").iter().any(|it| it["message"] == message));
         it.sync();
         // These use the ids of the lost transactions again, and that of one lost row.
         standby.psql("cmdb", "INSERT INTO ci VALUES (4, 'reused');");
