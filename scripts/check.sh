@@ -323,7 +323,7 @@ part_topology() {
     newest=$(server_directory "postgresql-$newest")
     if [[ -x $newest/bin/initdb && -x $mysql/bin/mysqld ]]; then
         note_servers "$newest:$mysql"
-        STRONGROOM_PG_SERVERS=$newest STRONGROOM_MYSQL_SERVERS=$mysql \
+        STRONGROOM_PG_BIN=$newest/bin STRONGROOM_PG_SERVERS=$newest STRONGROOM_MYSQL_SERVERS=$mysql \
             check "topologies on $(server_name "$newest") and $(server_name "$mysql")" run_tests "($TOPOLOGY) - test(patroni) - test(galera)"
     else
         echo "topologies on the newest PostgreSQL and on MySQL: they are not installed" >>"$STRONGROOM_NOT_RUN_FILE"

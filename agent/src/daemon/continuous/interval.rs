@@ -16,6 +16,9 @@ use strongroom_journal::{Coverage, Entry, EntryTooLarge, Gap, Mark, PART_BYTES_T
 
 use super::state::Base;
 
+/// A mark that is earlier than the previous one by more than this shows that a clock was set back.
+const JITTER_US_MAX: i64 = 1_000_000;
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub(super) struct Interval {
@@ -115,6 +118,13 @@ impl Interval {
         let sequences = mark.sequences.as_ref().map(|it| ids.blob(it)).or(self.sequences);
         mark.sequences.take_if(|_| sequences == self.sequences);
         let is_idle = self.buffer.is_empty() && !self.has_unmarked_parts && mark.sequences.is_none();
+        // The marks of a lagging replica can repeat one time, with another measurement of its clock. A recovery point that
+        // `status` has shown must stay recoverable.
+        let behind_us = self.until.map_or(0, |previous| previous.0.saturating_sub(mark.until().0));
+        if (1..=JITTER_US_MAX).contains(&behind_us) {
+            mark.time = WallTime(mark.time.0.saturating_add(behind_us));
+            mark.error_us = mark.error_us.saturating_add(behind_us.unsigned_abs());
+        }
         let (position, until) = (mark.position, mark.until());
         if take(&mut self.has_lost_error_bound) {
             mark.error_us = mark.error_us.saturating_add(until.0.abs_diff(self.base.time.0));

@@ -105,6 +105,16 @@ fn an_idle_source_stores_only_its_last_mark_and_only_before_a_change() {
 }
 
 #[test]
+fn only_a_step_of_the_clock_moves_the_recovery_point_back() {
+    let mut interval = Interval::new(base(1));
+    let reached = [5_000_000, 4_999_000, 50].map(|at| {
+        interval.mark(mark(at, b"base"), &ids()).unwrap();
+        interval.reach().0
+    });
+    assert_eq!(reached, [5_000_000, 5_000_000, 50]);
+}
+
+#[test]
 fn a_report_has_a_gap_for_every_time_that_is_not_recoverable() {
     let interval = following().interval.unwrap();
     let (check, parts) = (JournalCheck::Passed, Vec::new());

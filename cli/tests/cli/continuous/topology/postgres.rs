@@ -95,7 +95,7 @@ fn a_database_that_is_put_back_is_not_mixed_with_its_later_history() {
         assert_eq!(it.json("log cmdb")["gaps"].as_array().unwrap().len(), 0, "a restart is no gap");
         assert_eq!(it.json("status")["not_in_journal"][0]["class"], "public.cache");
 
-        it.running = None;
+        it.running.take().unwrap().terminate();
         server(&it).stop("immediate");
         server(&it).revert_to_image();
         server(&it).resume();

@@ -70,12 +70,12 @@ impl Writer {
         wait::until("the writer to commit", || commits() >= before + 3);
     }
 
-    /// Whether the database had a state at a time, within an error bound. The writer must have committed since.
+    /// Whether the database had a state at a time, within an error bound.
     pub(super) fn saw(&self, state: &str, time: WallTime, error_us: i64) -> bool {
         let attempts = self.attempts.lock().unwrap();
         let first = attempts.iter().rposition(|it| it.is_acknowledged && it.ended.0 < time.0 - error_us).unwrap_or(0);
-        let next = attempts.iter().position(|it| it.started.0 > time.0 + error_us).unwrap_or(attempts.len() - 1);
+        let next = attempts.iter().position(|it| it.started.0 > time.0 + error_us).unwrap_or(attempts.len());
         attempts[first..next].iter().any(|it| it.after == state)
-            || attempts[first + 1..=next].iter().any(|it| it.before == state)
+            || attempts.iter().take(next + 1).skip(first + 1).any(|it| it.before == state)
     }
 }
