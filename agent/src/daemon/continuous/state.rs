@@ -5,6 +5,7 @@ use strongroom_connector::log::Bookmark;
 use strongroom_core::id::{BlobId, SnapshotId};
 use strongroom_core::time::WallTime;
 use strongroom_journal::Gap;
+use strongroom_retention::{DAY_MS, elapsed_ms};
 
 use super::interval::Interval;
 use super::loss::Loss;
@@ -98,7 +99,9 @@ impl State {
     }
 
     pub(super) fn begin(&mut self, base: Base) {
-        self.earlier = self.interval.take().filter(|it| it.base.slot == base.slot);
+        // After a long interval, its records could outlast the retention here.
+        let is_recent = |it: &Interval| it.base.slot == base.slot && elapsed_ms(it.base.time, base.time) < DAY_MS;
+        self.earlier = self.interval.take().filter(is_recent);
         (self.interval, self.needs_full_scan) = (Some(Interval::new(base)), false);
     }
 

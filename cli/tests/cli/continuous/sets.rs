@@ -86,22 +86,18 @@ mod slow {
                 assert!(result["records"] == 3 && result["point"]["transactions"] == 2, "{drill:#}");
             }
 
-            // The lost region's intact segments must not make up for those outside it.
-            for file in files_below(&it.place.path("bonn")) {
-                if file.extension().is_some_and(|it| it == "segment") {
-                    std::fs::write(file, "torn").unwrap();
+            // The lost region's intact segments must not make up for those outside it. The agent repairs them once a
+            // minute, which can happen before the drill reads them.
+            wait_for(&it.place, "a drill that meets the torn segments", || {
+                for file in files_below(&it.place.path("bonn")) {
+                    if file.extension().is_some_and(|it| it == "segment") {
+                        std::fs::write(file, "torn").unwrap();
+                    }
                 }
-            }
-            let drill = it
-                .run("drill run cmdb --kind region-loss --json")
-                .documents()
-                .into_iter()
-                .find(|it| it["sources"].is_array())
-                .unwrap();
-            assert!(
-                drill["sources"][0]["records"] == 1 && drill["sources"][0]["point"]["gap"].is_string(),
-                "{drill:#}"
-            );
+                let documents = it.run("drill run cmdb --kind region-loss --json").documents();
+                let drill = documents.iter().find(|it| it["sources"].is_array()).unwrap();
+                drill["sources"][0]["records"] == 1 && drill["sources"][0]["point"]["gap"].is_string()
+            });
 
             it.run(&format!("restore --set all --at {time} --replace --yes")).done();
             assert_eq!(highest(&it, ""), ["2", "2"]);
