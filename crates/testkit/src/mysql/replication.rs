@@ -35,7 +35,7 @@ impl Member {
 pub struct Pair {
     /// The server that takes writes.
     pub primary: Member,
-    /// The other one. After [`Self::promote`] it does not replicate until it is told to.
+    /// The other one. After [`Self::promote`] it does not replicate until [`Self::repoint`] is called.
     pub replica: Member,
 }
 
