@@ -18,7 +18,7 @@
 #   slow         all other tests that are marked as slow
 #   postgresql   the PostgreSQL tests on other server versions, and restores from each version into newer ones
 #   mysql        the MySQL tests on MySQL 8.0, 8.4 and 9 and MariaDB 11.8, and restores between all of them
-#   topology     switchovers, failovers and pauses on streaming replicas, Patroni, MySQL and MariaDB replicas, and Galera
+#   topology     switchovers, failovers and pauses on streaming replicas, Patroni, MySQL and MariaDB replicas, Galera and Group Replication
 #   opensearch   the OpenSearch tests on OpenSearch 3; `slow` uses OpenSearch 2
 #   samba        Active Directory, on a Samba domain controller; needs root
 #   packages     install, upgrade and removal of the packages on a clean Debian
@@ -319,7 +319,7 @@ part_topology() {
     build_tests
     local newest=${POSTGRESQL_VERSIONS##* } mysql=$CACHE/mysql-$TOPOLOGY_MYSQL_VERSION
     [[ ! -x $scratch/patroni/bin/patroni ]] || local -x STRONGROOM_PATRONI=$scratch/patroni
-    check "topologies" run_tests "($TOPOLOGY) & test(::slow::)"
+    check "topologies" run_tests "($TOPOLOGY) & test(::slow::) - test(group_replication)"
     newest=$(server_directory "postgresql-$newest")
     if [[ -x $newest/bin/initdb && -x $mysql/bin/mysqld ]]; then
         note_servers "$newest:$mysql"

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use serde::Serialize;
+use strongroom_agent_state::history::{self, ReportedRun};
 use strongroom_backup::snapshot::profile::is_profile_path;
 use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::error::Code;
@@ -23,7 +24,7 @@ use tokio::sync::watch;
 
 use super::agent_state::AgentState;
 use super::queries;
-use crate::history::{self, RunRecord};
+
 use crate::orders::JobHandler;
 use crate::report::{Failed, encrypt};
 use crate::spool::waiting_snapshots;
@@ -114,8 +115,8 @@ fn source_of(request: &JobRequest) -> Option<SourceId> {
 fn answer_at_once(agent: &AgentState, request: &JobRequest) -> Option<Result<Report, Failed>> {
     match request.kind() {
         JobKind::History => {
-            let runs = history::read(agent.folder(), source_of(request)?);
-            Some(Report::new(&runs.iter().map(RunRecord::redacted).collect::<Vec<_>>(), &runs, 0))
+            let runs = history::report(agent.folder(), source_of(request)?);
+            Some(Report::new(&runs.iter().map(ReportedRun::redacted).collect::<Vec<_>>(), &runs, 0))
         }
         JobKind::Describe => {
             let described = agent.context().describe(&request.name).map_err(Failed::from);

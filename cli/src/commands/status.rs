@@ -59,7 +59,7 @@ pub(crate) struct StatusDocument<'a> {
     findings: &'a [Finding],
     /// For a room: what would hinder a recovery, although nothing has failed. It does not affect `ok`.
     advice: &'a [Advice],
-    /// The classes that the journals of this host's agent lack. It does not affect `ok`.
+    /// The classes that the journals lack. It does not affect `ok`.
     not_in_journal: &'a [UncoveredClass],
 }
 
@@ -78,7 +78,7 @@ pub(super) fn run(options: &Status, app: &App) -> Result<Exit, Failure> {
         app.output.say("\nThese classes are not in the journal, so they are only as recent as the last snapshot:");
         let mut table = Table::new(&["source", "class", "reason"]);
         for it in not_in_journal {
-            table.row([&it.source, &it.class, &it.reason].map(String::as_str));
+            table.row([it.source.as_str(), it.class.as_deref().unwrap_or("?"), it.reason.as_str()]);
         }
         app.output.table(&table);
     }

@@ -4,6 +4,7 @@
 
 pub(crate) mod currency;
 pub(crate) mod galera;
+mod group;
 pub(crate) mod gtid;
 pub(crate) mod identity;
 pub(crate) mod role;
@@ -24,6 +25,8 @@ pub(crate) struct Place {
     pub(crate) role: Role,
     /// `None` unless it is a Galera node, which may also be an asynchronous replica.
     pub(crate) galera: Option<Galera>,
+    /// Whether it is set up for MySQL Group Replication.
+    is_group_member: bool,
 }
 
 impl Place {
@@ -33,11 +36,17 @@ impl Place {
             history: History::read(session)?,
             role: Role::read(session)?,
             galera: Galera::read(session)?,
+            is_group_member: group::is_configured(session)?,
         })
+    }
+
+    /// Whether it is a node of a Galera cluster or of a group, whose commits all reach the other nodes.
+    pub(crate) const fn is_clustered(&self) -> bool {
+        self.galera.is_some() || self.is_group_member
     }
 
     /// Whether other servers' commits reach it, as far as the login can see.
     pub(crate) fn receives_commits(&self) -> bool {
-        self.galera.is_some() || !self.role.channels().is_empty()
+        self.is_clustered() || !self.role.channels().is_empty()
     }
 }

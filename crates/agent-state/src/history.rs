@@ -3,6 +3,8 @@
 //! A reason may name hosts, roles and classes, so the coordinator stores only error codes. The file is encrypted under
 //! the host's key. It is a convenience: one that is lost or corrupt starts again empty.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use strongroom_backup::capture::backup::BackupOutcome;
 use strongroom_connector::source::Severity;
@@ -45,6 +47,42 @@ impl RunRecord {
     pub fn redacted(&self) -> Self {
         Self { error: None, ..self.clone() }
     }
+}
+
+/// A run as the agent reports it to other hosts. Clients that expect a plain [`RunRecord`] ignore the other fields.
+#[doc(hidden)]
+#[derive(Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ReportedRun {
+    /// The run.
+    #[serde(flatten)]
+    pub record: RunRecord,
+    /// Only for the newest run: how many classes the journal lacks.
+    #[serde(default)]
+    pub uncovered_count: usize,
+    /// Those classes, each with the reason; empty in a redacted report.
+    #[serde(default)]
+    pub uncovered: BTreeMap<String, String>,
+}
+
+impl ReportedRun {
+    /// The report without anything that describes the source.
+    #[must_use]
+    pub fn redacted(&self) -> Self {
+        Self { record: self.record.redacted(), uncovered_count: self.uncovered_count, uncovered: BTreeMap::new() }
+    }
+}
+
+/// The recorded runs of a source, the oldest first, with what its journal lacks.
+#[doc(hidden)]
+pub fn report(folder: &AgentFolder, source: SourceId) -> Vec<ReportedRun> {
+    let plain = |record| ReportedRun { record, uncovered_count: 0, uncovered: BTreeMap::new() };
+    let mut runs: Vec<_> = read(folder, source).into_iter().map(plain).collect();
+    if let Some(newest) = runs.last_mut() {
+        newest.uncovered = folder.uncovered_classes(source);
+        newest.uncovered_count = newest.uncovered.len();
+    }
+    runs
 }
 
 fn file(folder: &AgentFolder, source: SourceId) -> String {

@@ -32,8 +32,7 @@ impl AgentFolder {
     }
 
     /// The classes that the journal lacks, each with the reason.
-    #[doc(hidden)]
-    pub fn uncovered_classes(&self, source: SourceId) -> BTreeMap<String, String> {
+    pub(crate) fn uncovered_classes(&self, source: SourceId) -> BTreeMap<String, String> {
         self.saved_recovery(source).map(|saved| saved.uncovered).unwrap_or_default()
     }
 

@@ -5,6 +5,7 @@
 //! the system's MariaDB. The data directory is a copy of one that is initialised once per build.
 
 pub mod galera;
+pub mod group;
 pub mod replication;
 
 use std::fs::File;

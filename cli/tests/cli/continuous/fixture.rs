@@ -47,12 +47,18 @@ impl Continuous {
 
     /// Starts a cluster that keeps two copies, and waits until its journal runs. The agent has no key.
     pub(crate) fn cluster(database: Database) -> Self {
+        let url = database.url("cmdb");
+        Self::cluster_at(database, &url)
+    }
+
+    /// The same for a source at another URL.
+    pub(crate) fn cluster_at(database: Database, url: &str) -> Self {
         let place = Arc::new(Place::empty());
         let mut site = Site::new(Arc::clone(&place), Daemons::found(Arc::clone(&place), "m0"));
         site.enrol_depot("d1");
         site.enrol_depot("d2");
         site.enrol_agent("a1");
-        site.protect("cmdb", &database.url("cmdb"), "a1", 2);
+        site.protect("cmdb", url, "a1", 2);
         site.wait_for("cmdb", 1);
         let this = Self { running: None, site: Some(site), place, database };
         this.run(&format!("source set cmdb --continuous --at {}", distant_time())).done();

@@ -28,12 +28,12 @@ pub(super) fn lost(log: &MysqlLog, bookmark: &Bookmark) -> Result<u64, SourceErr
         }
         place = Place::read(&mut session)?;
     }
-    let Place { identity, history, galera, .. } = &place;
+    let Place { identity, history, .. } = &place;
     // MariaDB's server ids are not unique, but no server replicates from one with its own id.
     let is_namesake =
         session.server.is_mariadb && history.own_id == trail.own_id && !identity.is_same_server(&followed);
-    // Galera's nodes number their binlogs independently, and a commit has reached all of them.
-    if galera.is_some() || is_namesake || !history.executed.origins().any(|origin| trail.knows(origin)) {
+    // A cluster's commit reaches all of its nodes, and Galera's nodes number their binlogs independently.
+    if place.is_clustered() || is_namesake || !history.executed.origins().any(|origin| trail.knows(origin)) {
         return Ok(0);
     }
     // A server that was put back to an earlier disk copy gives the lost GTIDs to new transactions.

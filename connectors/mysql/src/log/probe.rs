@@ -35,8 +35,7 @@ pub(super) struct Probe {
 
 impl Probe {
     pub(super) fn new(log: MysqlLog, connection: Connection) -> Self {
-        let role = &connection.place.role;
-        let is_standby = role.is_read_only && !role.channels().is_empty();
+        let is_standby = connection.place.role.is_read_only && connection.place.receives_commits();
         Self { log, connection, is_standby, address_checked: SystemClock.monotonic() }
     }
 

@@ -12,6 +12,7 @@ use strongroom_platform::clock::{Clock as _, SystemClock};
 
 use super::Place;
 use super::galera::Galera;
+use super::group::{self, Membership};
 use super::role::{Replication, Role};
 use crate::endpoint::Endpoint;
 use crate::grants::Account;
@@ -28,7 +29,7 @@ const TRANSIT_MARGIN: Duration = Duration::from_secs(1);
 pub(crate) enum Currency {
     /// It receives no other server's commits.
     Primary,
-    /// It is a Galera node that has caught up with its cluster.
+    /// It is a Galera node or a group member that has caught up with its cluster.
     Synchronised,
     /// It is a replica that has applied all that it had received.
     CaughtUp,
@@ -36,7 +37,7 @@ pub(crate) enum Currency {
     Lagging(Duration),
     /// It lacks commits of an unknown age.
     Stalled(Obstacle),
-    /// It may be a replica, and the login can't see that.
+    /// It may lack commits, or it may have been promoted.
     Unknown(Obstacle),
 }
 
@@ -56,10 +57,14 @@ impl Currency {
     /// Checks a place that was just read. It waits for a few seconds at most, and may close a stalled node's session.
     pub(crate) fn check(session: &mut Session, place: &Place) -> Result<Self, SourceError> {
         let currency = of_replica(session, &place.role)?;
-        if place.galera.is_none() || matches!(currency, Self::Stalled(_)) {
+        if !place.is_clustered() || matches!(currency, Self::Stalled(_)) {
             return Ok(currency);
         }
-        if !Galera::synchronise(session) {
+        if place.is_group_member {
+            if let Some(behind) = of_group_member(session, &place.role)? {
+                return Ok(behind);
+            }
+        } else if !Galera::synchronise(session) {
             return Ok(stalled(
                 "the Galera node is paused, or cut off from its cluster",
                 "See SHOW STATUS LIKE 'wsrep_local_state_comment', and end the lock or state transfer that holds the node.",
@@ -115,6 +120,26 @@ fn behind(lag: Duration) -> String {
 
 fn stalled(problem: &'static str, remedy: &str) -> Currency {
     Currency::Stalled(Obstacle { problem, remedy: remedy.to_owned() })
+}
+
+/// `None` if the member is current.
+fn of_group_member(session: &mut Session, role: &Role) -> Result<Option<Currency>, SourceError> {
+    Ok(match group::synchronise(session)? {
+        Membership::Current => None,
+        Membership::Behind => Some(stalled(
+            "the server lags behind its replication group",
+            "See SHOW PROCESSLIST, and end the lock or statement for which its applier waits.",
+        )),
+        Membership::Outside => {
+            let obstacle = Obstacle {
+                problem: "the server is not online in its replication group",
+                remedy: "See performance_schema.replication_group_members, then run START GROUP_REPLICATION. \
+                         If it has left the group for good, run UNINSTALL PLUGIN group_replication."
+                    .to_owned(),
+            };
+            Some(if role.is_read_only { Currency::Stalled(obstacle) } else { Currency::Unknown(obstacle) })
+        }
+    })
 }
 
 fn of_replica(session: &mut Session, first: &Role) -> Result<Currency, SourceError> {

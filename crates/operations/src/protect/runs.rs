@@ -5,7 +5,7 @@
 
 use serde::Serialize;
 use strongroom_agent_state::folder::AgentFolder;
-use strongroom_agent_state::history::{self, RunRecord};
+use strongroom_agent_state::history::{self, ReportedRun, RunRecord};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -143,16 +143,26 @@ impl<'a> Histories<'a> {
 
     /// The history of a source; empty if its agent does not answer, and without reasons if there is no key.
     fn read(&self, coordinator: &mut Coordinator, row: &SourceRow) -> Option<Vec<RunRecord>> {
+        Some(self.report(coordinator, row, |_| true)?.into_iter().map(|it| it.record).collect())
+    }
+
+    /// The same with what the journal lacks. The key is opened only if `wants_details` accepts the redacted report.
+    pub(crate) fn report(
+        &self,
+        coordinator: &mut Coordinator,
+        row: &SourceRow,
+        wants_details: fn(&[ReportedRun]) -> bool,
+    ) -> Option<Vec<ReportedRun>> {
         let (source, agent) = (id_of(row).ok()?, &row.facts.as_ref()?.agent);
         if let Some(folder) = self.local.as_ref().filter(|folder| folder.agent().0.as_slice() == agent) {
-            return Some(history::read(folder, source));
+            return Some(history::report(folder, source));
         }
         let (job, source) = (new_run(self.client).ok()?.0.to_vec(), source.0.to_vec());
         let request = JobRequest { job, source, kind: JobKind::History.into(), ..JobRequest::default() };
         let result = ask_once(coordinator, &request).ok()??;
-        details(self.client, &request, &result, Need::Optional)
-            .ok()
-            .or_else(|| serde_json::from_slice(&result.totals).ok())
+        let redacted: Vec<ReportedRun> = serde_json::from_slice(&result.totals).ok()?;
+        let detailed = wants_details(&redacted).then(|| details(self.client, &request, &result, Need::Optional).ok());
+        Some(detailed.flatten().unwrap_or(redacted))
     }
 }
 

@@ -21,11 +21,15 @@ fn server(it: &Continuous) -> &Cluster {
 
 /// A continuous source with a read-only login, whose URL lists a primary and its standby, and that standby.
 fn with_standby(database: Database) -> (Continuous, Cluster) {
+    start_with_standby(database, Continuous::up_at)
+}
+
+fn start_with_standby(database: Database, start: fn(Database, &str) -> Continuous) -> (Continuous, Cluster) {
     let Database::Postgres(primary) = &database else { unreachable!() };
     primary.psql("cmdb", "CREATE ROLE backup LOGIN REPLICATION; GRANT SELECT ON ci, ci_id_seq, cache TO backup");
     let standby = primary.standby();
     let url = standby.url_with(primary, "cmdb").replace("user=postgres", "user=backup");
-    (Continuous::up_at(database, &url), standby)
+    (start(database, &url), standby)
 }
 
 fn insert(server: &Cluster, name: &str) {
@@ -80,6 +84,34 @@ fn commits_that_a_failover_loses_are_reported_and_applied_again() {
         let applied = it.run(&format!("{command} --yes"));
         assert_prints(&applied, &["conflict", "public.ci:4"]);
         assert_eq!(standby.query("cmdb", NAMES), "renamed replicated lost-1 reused");
+    }
+}
+
+#[test]
+fn slow_a_cluster_reports_lost_commits_and_the_classes_that_its_journal_lacks() {
+    for database in Database::postgres("a_cluster_reports_lost_commits_and_the_classes_that_its_journal_lacks", SCRIPT)
+    {
+        let (it, standby) = start_with_standby(database, Continuous::cluster_at);
+        assert_prints(&it.run("status"), &["public.cache", "unlogged"]);
+        let without_key = it.site.as_ref().unwrap().daemons.ask(&["status"]);
+        assert_prints(&without_key, &["1 class; --key shows the names"]);
+        assert!(!without_key.out.contains("public.cache"));
+
+        standby.catch_up_with(server(&it));
+        standby.stop("fast");
+        insert(server(&it), "lost");
+        let before = settled_time(&it);
+        server(&it).stop("immediate");
+        standby.resume();
+        standby.promote();
+        let (message, command) = lost_commits(&it);
+        assert!(message.contains("has lost 1 committed transaction. "), "{message}");
+        it.sync();
+        assert_eq!(names_at(&it, &standby, &before), "first lost");
+        let writer = standby.url_with(server(&it), "cmdb");
+        it.run(&format!("source set cmdb --agent a1 --write-url {writer}")).done();
+        it.run(&format!("{command} --agent a1 --yes")).done();
+        assert_eq!(standby.query("cmdb", NAMES), "first lost");
     }
 }
 

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use strongroom_testkit::forwarder::Forwarder;
 use strongroom_testkit::mysql::replication::Pair;
-use strongroom_testkit::mysql::{galera, installations, loopback_url};
+use strongroom_testkit::mysql::{galera, group, installations, loopback_url};
 use strongroom_testkit::patroni::Patroni;
 use strongroom_testkit::postgres::Cluster;
 use strongroom_testkit::wait;
@@ -15,7 +15,7 @@ use super::seeded::{Deployment, Scene, run};
 use super::writer::{Client, TABLES};
 use crate::continuous::database::Database;
 use crate::harness::Place;
-use crate::mysql::assert_prints;
+use crate::mysql::{assert_prints, room_with_source};
 
 fn psql(url: &str) -> Client {
     ["psql", "-XAtq", "-v", "ON_ERROR_STOP=1", url, "-c"].map(str::to_owned).into()
@@ -280,6 +280,47 @@ impl Deployment for Galera {
     }
 }
 
+/// The application writes to member 0, and the source's address leads to one of the two secondaries.
+struct Group {
+    members: [group::Member; 3],
+    address: Forwarder,
+    source: usize,
+}
+
+impl Deployment for Group {
+    fn url(&self) -> String {
+        loopback_url(self.address.port(), "cmdb")
+    }
+
+    fn client(&self) -> Client {
+        mysql(self.members[0].port)
+    }
+
+    fn events(&self) -> Vec<Event> {
+        vec![Restart, Switchover, Pause]
+    }
+
+    fn meet(&mut self, event: Event, scene: &Scene<'_>) {
+        let member = &mut self.members[self.source];
+        match event {
+            Restart => {
+                member.server.restart(&["--super-read-only"]);
+                scene.await_alarm("not online");
+                member.join();
+            }
+            Switchover => {
+                self.source = 3 - self.source;
+                self.address.point_at(self.members[self.source].port);
+            }
+            Pause => {
+                let _pause = member.pause();
+                scene.await_alarm("lags behind");
+            }
+            LossyFailover | Rewind | Lag => unreachable!("the group has one state"),
+        }
+    }
+}
+
 #[test]
 fn postgres_with_a_streaming_standby() {
     const TEST: &str = "postgres_with_a_streaming_standby";
@@ -329,5 +370,45 @@ fn galera() {
     for (cluster, scratch) in galera::clusters("galera").zip(Database::mysql("galera", "")) {
         cluster.nodes[0].server.create("cmdb", TABLES);
         run("Galera", Galera { address: Forwarder::to(cluster.nodes[0].port), cluster, source: 0 }, scratch);
+    }
+}
+
+#[test]
+fn group_replication() {
+    const TEST: &str = "group_replication";
+    for (group::Group { members }, scratch) in group::groups(TEST).zip(Database::mysql(TEST, "")) {
+        members[0].server.create("cmdb", TABLES);
+        members[1].server.query("mysql", "SET group_replication_consistency = 'BEFORE'; START TRANSACTION");
+        run("Group Replication", Group { address: Forwarder::to(members[1].port), members, source: 1 }, scratch);
+    }
+}
+
+#[test]
+fn group_replication_confirms_only_a_member_that_has_caught_up() {
+    for group in group::groups("group_replication_confirms_only_a_member_that_has_caught_up") {
+        let [primary, secondary, _] = &group.members;
+        primary.server.create(
+            "cmdb",
+            "CREATE TABLE host (id int PRIMARY KEY); CREATE USER backup@localhost;
+             GRANT SELECT, SHOW VIEW, TRIGGER, EVENT, RELOAD, PROCESS, REPLICATION CLIENT, REPLICATION SLAVE
+                ON *.* TO backup@localhost",
+        );
+        secondary.server.query("mysql", "SET group_replication_consistency = 'BEFORE'; START TRANSACTION");
+        let place = room_with_source(&secondary.server.url_as("backup", "cmdb"));
+        let backup = || place.run(&["backup", "cmdb"]).done();
+        backup();
+
+        let pause = secondary.pause();
+        primary.server.query("cmdb", "INSERT INTO host VALUES (1)");
+        assert_prints(&backup(), &["not confirmed", "lags behind its replication group"]);
+        let waiting = "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Executing hook%'";
+        assert_eq!(secondary.server.query("mysql", waiting), "0");
+        drop(pause);
+        let current = backup();
+        assert_prints(&current, &["added 1"]);
+        assert!(!format!("{}{}", current.out, current.err).contains("not confirmed"), "{current:#?}");
+
+        secondary.server.query("mysql", "STOP GROUP_REPLICATION");
+        assert_prints(&backup(), &["not confirmed", "not online in its replication group"]);
     }
 }

@@ -1,5 +1,6 @@
 //! The findings about a continuous source's journal.
 
+use strongroom_agent_state::history::{self, ReportedRun};
 use strongroom_core::contract::QUOTA_REACHED;
 use strongroom_model::text::{self, rough};
 pub use strongroom_retention::journal::{GAP_ACTION, JournalState};
@@ -7,7 +8,9 @@ use strongroom_retention::{DAY_MS, elapsed_ms};
 
 use super::model::{GapSeen, JournalSeen, Overview, SourceSeen};
 use crate::Client;
+use crate::installation::coordinator::Coordinator;
 use crate::installation::finding::Finding;
+use crate::protect::runs::Histories;
 
 /// The kind of finding for a journal that did not lead to the snapshot after it. It lasts for a day.
 pub const JOURNAL_MISMATCH: &str = "journal_mismatch";
@@ -66,22 +69,45 @@ pub fn add_saved_progress(client: &Client, overview: &mut Overview) {
 pub struct UncoveredClass {
     /// The source's name.
     pub source: String,
-    /// The class. At every recovery point it is as old as the preceding snapshot.
-    pub class: String,
+    /// The class; null without a key. At every recovery point it is as old as the preceding snapshot.
+    pub class: Option<String>,
     /// Why the server's log does not describe it.
     pub reason: String,
 }
 
-/// The classes that the journals of this host's agent lack. The coordinator knows no class names.
+/// The classes that the journals lack. The coordinator knows no class names, so each source's agent is asked.
 #[doc(hidden)]
 pub fn uncovered(client: &Client, overview: &Overview) -> Vec<UncoveredClass> {
-    let continuous = overview.sources.iter().filter(|it| it.journal.is_some());
     let mut found = Vec::new();
-    for (name, id) in continuous.filter_map(|it| Some((&it.name, it.source.parse().ok()?))) {
-        let classes = client.local_agent().ok().flatten().into_iter().flat_map(|agent| agent.uncovered_classes(id));
-        found.extend(classes.map(|(class, reason)| UncoveredClass { source: name.clone(), class, reason }));
+    for (source, newest) in newest_reports(client, overview).unwrap_or_default() {
+        let entry = |class, reason| UncoveredClass { source: source.clone(), class, reason };
+        if newest.uncovered.len() < newest.uncovered_count {
+            let count = text::plural(newest.uncovered_count as u64, "class", "classes");
+            found.push(entry(None, format!("{count}; --key shows the names")));
+        }
+        found.extend(newest.uncovered.into_iter().map(|(class, reason)| entry(Some(class), reason)));
     }
     found
+}
+
+fn newest_reports(client: &Client, overview: &Overview) -> Option<Vec<(String, ReportedRun)>> {
+    let mut continuous = overview.sources.iter().filter(|it| it.journal.is_some()).peekable();
+    continuous.peek()?;
+    if overview.is_room {
+        let agent = client.local_agent().ok()??;
+        let newest = |it: &SourceSeen| Some((it.name.clone(), history::report(&agent, it.source.parse().ok()?).pop()?));
+        return Some(continuous.filter_map(newest).collect());
+    }
+    let histories = Histories::new(client);
+    let mut coordinator = Coordinator::look(client).ok()?;
+    let rows = coordinator.sources().ok()?;
+    let has_uncovered = |runs: &[ReportedRun]| runs.last().is_some_and(|it| it.uncovered_count > 0);
+    let newest = |it: &SourceSeen| {
+        Some((it.name.clone(), histories.report(&mut coordinator, rows.get(&it.name)?, has_uncovered)?.pop()?))
+    };
+    // Any other agent may be unreachable, and its source has a finding.
+    let following = continuous.filter(|it| it.journal.as_ref().is_some_and(|it| it.state == JournalState::Following));
+    Some(following.filter_map(newest).collect())
 }
 
 /// The message and the next step for a continuous source that exceeds its RPO.
