@@ -83,7 +83,12 @@ pub(crate) fn start(
     purpose: Purpose,
     names: &Names,
 ) -> Result<Snapshots, SourceError> {
-    let (mut first, place, mut findings) = connect(endpoint, options, purpose)?;
+    let (mut first, place, currency) = connect(endpoint, options, purpose)?;
+    let mut findings = Vec::new();
+    if let Some(currency) = &currency {
+        findings.extend(currency.finding(options.replica_lag_max, &endpoint.database));
+        findings.extend(place.role.filter_finding(&endpoint.database));
+    }
     let mut listed = catalog::list(&mut first, &endpoint.database)?;
     listed.retain(|table| names.covers(&table.name));
     let is_large = listed.iter().map(|table| table.bytes_estimate).sum::<u64>() > options.part_bytes;
@@ -132,6 +137,9 @@ pub(crate) fn start(
         position = metadata::snapshot_position(&mut first, is_settled)?;
     }
     view_time::record(&mut position, interval);
+    if currency.is_some_and(|it| it.is_behind(&place.role)) {
+        view_time::record_behind(&mut position);
+    }
     options.after_snapshot.iter().for_each(|hook| hook());
     for session in std::iter::once(&mut first).chain(&mut others) {
         session.set_lock_wait(options.lock_wait)?;
@@ -149,25 +157,24 @@ pub(crate) fn start(
     Ok(Snapshots { first, others, place, position, times, inexact, tables, findings })
 }
 
-/// The first connection, its server's place, and findings on whether that server is current.
+/// The first connection, its server's place, and whether that server is current. A verification does not ask.
 fn connect(
     endpoint: &Endpoint,
     options: &MysqlOptions,
     purpose: Purpose,
-) -> Result<(Session, Place, Vec<Finding>), SourceError> {
+) -> Result<(Session, Place, Option<Currency>), SourceError> {
     let mut session = Session::open(endpoint, Side::Source)?;
     let mut place = Place::read(&mut session)?;
     if purpose == Purpose::Verification {
-        return Ok((session, place, Vec::new()));
+        return Ok((session, place, None));
     }
-    let (currency, limit) = (Currency::check(&mut session, &place)?, options.replica_lag_max);
-    currency.enforce(limit, endpoint)?;
+    let currency = Currency::check(&mut session, &place)?;
+    currency.enforce(options.replica_lag_max, endpoint)?;
     if !session.is_open() {
         session = Session::open(endpoint, Side::Source)?;
         place = Place::read(&mut session)?;
     }
-    let findings = [currency.finding(limit, &endpoint.database), place.role.filter_finding(&endpoint.database)];
-    Ok((session, place, findings.into_iter().flatten().collect()))
+    Ok((session, place, Some(currency)))
 }
 
 /// A connection that blocks all commits, or the reason why there is none.

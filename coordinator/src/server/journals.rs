@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use strongroom_core::contract::BackupPolicy;
+use strongroom_core::error::Code;
 use strongroom_core::id::{AgentId, DepotId, SourceId};
 use strongroom_core::time::WallTime;
 use strongroom_platform::clock::MonotonicTime;
@@ -193,11 +194,15 @@ impl Observation<'_> {
             progress.confirmed_age_ms = None;
             "its depots are in fewer regions than the policy requires".clone_into(&mut progress.reason);
         }
+        // A snapshot of a stopped or lagging replica is older than its time, so only the journal dates the data.
+        let is_stalled = progress.failure == Some(Code::SourceBehind.number());
+        let is_lagging = base
+            .zip(progress.tip)
+            .is_some_and(|((sequence, _, taken), (tip, _, read))| sequence == tip && read < taken);
+        let is_behind = is_stalled || is_lagging;
         let lag_ms = base.map(|(sequence, age_ms, _)| {
-            progress
-                .confirmed_age_ms
-                .filter(|_| sequence >= progress.unbroken_since)
-                .map_or(age_ms, |it| it.min(age_ms))
+            let confirmed = progress.confirmed_age_ms.filter(|_| sequence >= progress.unbroken_since);
+            confirmed.map_or(age_ms, |it| if is_behind { it } else { it.min(age_ms) })
         });
         let is_stopped = row.is_paused || row.is_disabled;
         let state = if is_stopped { JournalState::Stopped } else { self.state(&history, heard_ago_ms, &progress) };
@@ -216,7 +221,9 @@ impl Observation<'_> {
         // `confirmed_age_ms` excludes the heartbeat's transit time, so the recovery point computed from that age can be
         // too recent. Cap the recovery point at the time that the agent's journal reader reported.
         let confirmed = progress.confirmed_age_ms.map(ago).map(|at| progress.tip.map_or(at, |(.., read)| at.min(read)));
-        let until = confirmed.filter(|_| lag_ms == progress.confirmed_age_ms).max(base.map(|(.., taken)| taken));
+        let in_journal = confirmed.filter(|_| lag_ms == progress.confirmed_age_ms);
+        let is_dated = !(is_stalled || (is_lagging && in_journal.is_some()));
+        let until = in_journal.max(base.filter(|_| is_dated).map(|(.., taken)| taken));
         let window = journal::window_start(rows, source, &history)?.zip(until);
         let is_unreported = base.is_some_and(|(sequence, ..)| sequence > history.reported);
         let history =

@@ -11,7 +11,7 @@ use strongroom_backup::capture::checkpoint::Checkpoint;
 use strongroom_backup::capture::scan::ScanMode;
 use strongroom_backup::snapshot::profile::{OmittedColumns, is_masking};
 use strongroom_backup::snapshot::recovery_set::corrected;
-use strongroom_backup::snapshot::replay::Parts;
+use strongroom_backup::snapshot::replay::{Parts, data_time};
 use strongroom_connector::log::Bookmark;
 use strongroom_connector::source::Finding;
 use strongroom_connector::view_time;
@@ -115,7 +115,7 @@ impl OpenJournal for SnapshotJournal<'_> {
             snapshot: snapshot.snapshot,
             sequence: snapshot.sequence,
             slot,
-            time,
+            time: data_time(body, time),
             is_complete,
             sequences: body.blobs.iter().find(|blob| blob.role == "sequences").map(|blob| blob.id),
         };

@@ -169,6 +169,48 @@ fn slow_a_stopped_or_lagging_replica_holds_the_recovery_point_back() {
     }
 }
 
+#[test]
+fn slow_a_snapshot_of_a_stopped_or_delayed_replica_is_no_recovery_point() {
+    for installation in installations("a_snapshot_of_a_stopped_or_delayed_replica_is_no_recovery_point") {
+        let pair = Pair::start(&installation);
+        let (primary, replica) = (&pair.primary.server, &pair.replica.server);
+        primary.create("cmdb", HOSTS);
+        pair.catch_up();
+        let room = Room::up(&replica.url("cmdb"));
+        let insert = |name: &str| {
+            primary.query("cmdb", format!("DO SLEEP(1.1); INSERT INTO host VALUES ('{name}'); DO SLEEP(1.1)"));
+            SystemClock.wall()
+        };
+
+        pair.pause();
+        let committed = insert("a");
+        room.wait_until_stalled("replication is stopped");
+        room.place.run(&["backup", "cmdb"]).done();
+        room.wait_until_stalled("replication is stopped");
+        let held = room.recoverable_until().unwrap();
+        assert!(held < committed && room.hosts_at(&held.to_rfc3339()).is_empty());
+        let taken = room.status()["sources"][0]["journal"]["gaps"][0]["until"].as_str().unwrap().to_owned();
+        let refused = room.place.run(&["ls", &format!("cmdb@at:{taken}")]);
+        assert!(refused.err.contains("lacked commits of the primary"), "{refused:#?}");
+        pair.resume();
+        room.sync();
+        assert_eq!(room.hosts_at(&taken), ["a"]);
+
+        let delay =
+            "STOP REPLICA; CHANGE /*M! MASTER TO master_delay */ /*!80000 REPLICATION SOURCE TO source_delay */ = 3600";
+        replica.query("mysql", delay);
+        pair.resume();
+        let committed = insert("b");
+        room.place.run(&["backup", "cmdb"]).done();
+        wait_for(&room.place, "the recovery point to stay back", || room.recoverable_until() < Some(committed));
+        assert_ne!(room.place.run(&["ls", &format!("cmdb@at:{}", committed.to_rfc3339())]).code, Some(0));
+        replica.query("mysql", delay.replace("3600", "0"));
+        pair.resume();
+        room.sync();
+        assert_eq!(room.hosts_at(&committed.to_rfc3339()), ["a", "b"]);
+    }
+}
+
 mod galera {
     use strongroom_testkit::mysql::galera::clusters;
 

@@ -83,6 +83,15 @@ impl Currency {
         }
     }
 
+    /// Whether the server's data can't be taken for the present state. A writable one is most likely a promoted replica.
+    pub(crate) const fn is_behind(&self, role: &Role) -> bool {
+        match self {
+            Self::Primary | Self::Synchronised | Self::CaughtUp => false,
+            Self::Lagging(_) | Self::Stalled(_) => true,
+            Self::Unknown(_) => role.is_read_only,
+        }
+    }
+
     /// Refuses a server that is further behind than the operator allows.
     pub(crate) fn enforce(&self, limit: Option<Duration>, endpoint: &Endpoint) -> Result<(), SourceError> {
         match (self, limit) {

@@ -28,6 +28,8 @@ pub use check::check_interval;
 pub use derive::{Replayed, replay};
 pub use error::ReplayError;
 pub use key_changes::key_changes;
+#[doc(hidden)]
+pub use locate::data_time;
 pub use locate::{Base, History, Point, StoredInterval, Target, common_time, locate};
 pub use outline::{Parts, Transaction};
 pub use overlay::{Layered, Overlay};

@@ -26,6 +26,20 @@ pub trait History {
 
     /// The interval after it, which has no parts if there is no journal.
     fn interval(&self, sequence: u64) -> Result<StoredInterval<'_>, Failure>;
+
+    /// Whether a snapshot was taken on a server that lacked commits of its primary. Its own time is a recovery point only
+    /// once its interval reaches that time.
+    fn is_behind(&self, _sequence: u64) -> Result<bool, Failure> {
+        Ok(false)
+    }
+}
+
+/// A time by which all of a snapshot's transactions were committed, given the time by which its view was open.
+///
+/// The journal that a lagging replica's snapshot has absorbed covers those transactions, and ends earlier than the view.
+pub fn data_time(body: &ManifestBody, opened: WallTime) -> WallTime {
+    let absorbed = view_time::is_behind(&body.source_position).then(|| body.journal()).flatten();
+    absorbed.filter(|it| it.gap.is_none()).and_then(|it| it.until).map_or(opened, |until| until.min(opened))
 }
 
 /// What a snapshot contains.
@@ -43,7 +57,7 @@ impl Base {
     /// Reads it from a manifest.
     pub fn of(head: &ManifestHead, body: &ManifestBody) -> Self {
         let opened = view_time::of(&body.source_position).unwrap_or(Interval { lo: head.started, hi: head.finished });
-        let taken = corrected(opened, &body.clock).hi;
+        let taken = data_time(body, corrected(opened, &body.clock).hi);
         Self { sequence: head.sequence, taken, visibility: Visibility::of(&body.source_position) }
     }
 
@@ -115,6 +129,8 @@ pub(super) struct Span {
     pub(super) gap: Option<String>,
     pub(super) check: JournalCheck,
     pub(super) has_journal: bool,
+    /// Whether not even the base's time is known to be recoverable; see [`History::is_behind`].
+    is_empty: bool,
     error_us: u64,
 }
 
@@ -141,10 +157,15 @@ impl Span {
         Ok(Self {
             until: until.map_or(base.taken, |until| until.max(base.taken)),
             has_journal: until.is_some() || gap.is_some(),
+            is_empty: until < Some(base.taken) && history.is_behind(base.sequence)?,
             gap,
             check: check.unwrap_or_else(|| JournalCheck::Unchecked(NOT_COMPARED.to_owned())),
             error_us: outline.error_us,
         })
+    }
+
+    fn last_point(&self) -> Option<WallTime> {
+        (!self.is_empty).then_some(self.until)
     }
 }
 
@@ -182,7 +203,7 @@ impl Candidate {
             }
         })?;
         let time = match target {
-            Target::At(time) => (next.is_some() || time <= span.until).then_some(time),
+            Target::At(time) => (next.is_some() || (time <= span.until && !span.is_empty)).then_some(time),
             Target::Before(_) => next.map(|it| it.time),
             Target::After(id) => last.filter(|it| it.id == id).map(|it| it.time),
             Target::Latest => Some(last.map_or(span.until, |it| it.time.max(span.until))),
@@ -280,14 +301,15 @@ impl Search<'_> {
             return Ok(own.point);
         }
         let earlier = self.overlapping(&base).ok().flatten().map(|(_, it)| it);
-        let until = earlier.as_ref().map_or(own.span.until, |it| it.span.until.max(own.span.until));
+        let until = earlier.as_ref().and_then(|it| it.span.last_point()).max(own.span.last_point());
         let reason = match (&own.span.gap, own.span.has_journal) {
             (Some(gap), _) => format!("the journal has a gap, because {gap}"),
+            (None, _) if own.span.is_empty => "its server lacked commits of the primary at that time".to_owned(),
             (None, true) => "the journal does not reach that time".to_owned(),
             (None, false) => "no journal is stored for that time".to_owned(),
         };
         let point = earlier.filter(|it| it.is_reached).map(|it| it.point);
-        point.ok_or_else(|| refusal(&what, &reason, Some(until), next.as_ref()))
+        point.ok_or_else(|| refusal(&what, &reason, until, next.as_ref()))
     }
 
     /// The time itself if it is recoverable, or else the nearest earlier one.
@@ -295,7 +317,7 @@ impl Search<'_> {
         let [Some(base), next] = self.snapshots_around(time)? else { return Ok(None) };
         let own = Candidate::read(self.history, &base, next.as_ref(), self.target)?;
         let earlier = if own.is_reached { None } else { self.overlapping(&base).ok().flatten() };
-        Ok(earlier.map(|(_, it)| it.point.time).max(Some(own.point.time)))
+        Ok(earlier.map(|(_, it)| it.point.time).max((own.is_reached || !own.span.is_empty).then_some(own.point.time)))
     }
 
     /// The newest snapshot by a time, and the one after it. The search starts at the newest and doubles its steps.

@@ -12,6 +12,7 @@ use strongroom_backup::snapshot::progress::Progress;
 use strongroom_backup::snapshot::replay::{
     Base, History, Parts, Point, StoredInterval, Target, key_changes, locate, replay,
 };
+use strongroom_connector::view_time;
 use strongroom_core::blob::BlobLength;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -249,5 +250,9 @@ impl History for SourceJournal<'_> {
             return self.absorbed(next, record);
         }
         self.loose(base)
+    }
+
+    fn is_behind(&self, sequence: u64) -> Result<bool, Failure> {
+        Ok(view_time::is_behind(&self.reader.decryptor().body(self.manifest(sequence)?)?.source_position))
     }
 }
