@@ -32,6 +32,8 @@ const JOURNALS_MAX: usize = 4_096;
 const REPORT_BYTES_MAX: usize = 8 << 10;
 /// Maximum recent snapshots searched for a protected one.
 const SNAPSHOTS_SEARCHED_MAX: usize = 64;
+/// The marks of a replica that is current can be this much older than the snapshot before them.
+const REPLICA_MARGIN_MS: u64 = 3_000;
 
 fn ms_since(now: MonotonicTime, then: MonotonicTime) -> u64 {
     u64::try_from(now.since(then).as_millis()).unwrap_or(u64::MAX)
@@ -195,10 +197,9 @@ impl Observation<'_> {
             "its depots are in fewer regions than the policy requires".clone_into(&mut progress.reason);
         }
         // A snapshot of a stopped or lagging replica is older than its time, so only the journal dates the data.
-        let is_stalled = progress.failure == Some(Code::SourceBehind.number());
-        let is_lagging = base
-            .zip(progress.tip)
-            .is_some_and(|((sequence, _, taken), (tip, _, read))| sequence == tip && read < taken);
+        let read = base.zip(progress.tip).filter(|((sequence, ..), (tip, ..))| tip >= sequence);
+        let is_stalled = read.is_none() && progress.failure == Some(Code::SourceBehind.number());
+        let is_lagging = read.is_some_and(|((.., taken), (.., read))| elapsed_ms(read, taken) > REPLICA_MARGIN_MS);
         let is_behind = is_stalled || is_lagging;
         let lag_ms = base.map(|(sequence, age_ms, _)| {
             let confirmed = progress.confirmed_age_ms.filter(|_| sequence >= progress.unbroken_since);
@@ -222,9 +223,17 @@ impl Observation<'_> {
         // too recent. Cap the recovery point at the time that the agent's journal reader reported.
         let confirmed = progress.confirmed_age_ms.map(ago).map(|at| progress.tip.map_or(at, |(.., read)| at.min(read)));
         let in_journal = confirmed.filter(|_| lag_ms == progress.confirmed_age_ms);
-        let is_dated = !(is_stalled || (is_lagging && in_journal.is_some()));
-        let until = in_journal.max(base.filter(|_| is_dated).map(|(.., taken)| taken));
+        let in_snapshot = match progress.tip {
+            // The journal has read nothing since an earlier snapshot than the newest.
+            Some((tip, _, read)) if is_stalled => {
+                journal::taken(rows, source, tip)?.filter(|taken| elapsed_ms(read, *taken) <= REPLICA_MARGIN_MS)
+            }
+            _ if is_stalled || (is_lagging && in_journal.is_some()) => None,
+            _ => base.map(|(.., taken)| taken),
+        };
+        let until = in_journal.max(in_snapshot);
         let window = journal::window_start(rows, source, &history)?.zip(until);
+        let window = window.filter(|(from, until)| !is_behind || from <= until);
         let is_unreported = base.is_some_and(|(sequence, ..)| sequence > history.reported);
         let history =
             History { unlisted_until: is_unreported.then_some(self.wall).or(history.unlisted_until), ..history };

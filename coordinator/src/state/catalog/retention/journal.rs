@@ -25,7 +25,8 @@ pub fn history(rows: &Rows, source: SourceId) -> Result<History, Unreadable> {
     Ok(rows.get::<Journals>(&source)?.unwrap_or_default())
 }
 
-fn taken(rows: &impl Lookup, source: SourceId, sequence: u64) -> Result<Option<WallTime>, Unreadable> {
+/// The time of a snapshot.
+pub(crate) fn taken(rows: &impl Lookup, source: SourceId, sequence: u64) -> Result<Option<WallTime>, Unreadable> {
     let in_row = snapshot_at(rows, source, sequence)?.map(|(_, row)| row.cut_wall());
     Ok(rows.row::<SnapshotTimes>(&(source, sequence))?.or(in_row))
 }
