@@ -94,6 +94,12 @@ impl Room {
         now.to_rfc3339()
     }
 
+    /// A recoverable time that is after every commit so far, by more than the error of their times.
+    fn settled_time(&self) -> String {
+        self.sync();
+        self.sync()
+    }
+
     /// Waits until the agent has logged this cause, and `status` shows the journal as stalled.
     fn wait_until_stalled(&self, cause: &str) {
         let is_logged = || std::fs::read_to_string(self.place.path("up.log")).unwrap().contains(cause);
@@ -117,7 +123,7 @@ fn slow_a_switchover_is_a_gap_and_the_points_before_it_remain() {
         let address = Forwarder::to(pair.primary.port);
         let room = Room::up(&loopback_url(address.port(), "cmdb"));
         pair.primary.server.query("cmdb", "INSERT INTO host VALUES ('a')");
-        let before = room.sync();
+        let before = room.settled_time();
 
         // The former primary is read-only and gets no more commits, so no mark after the switchover is true.
         pair.primary.server.query("cmdb", "SET GLOBAL read_only = 1");
@@ -226,7 +232,7 @@ mod galera {
             for (node, name) in cluster.nodes.iter().zip(["a", "b", "c"]) {
                 node.query("cmdb", &format!("INSERT INTO host VALUES ('{name}')"));
             }
-            let before = room.sync();
+            let before = room.settled_time();
 
             let pause = followed.pause();
             first.query("cmdb", "INSERT INTO host VALUES ('d')");
