@@ -384,8 +384,8 @@ part_pipelines() {
 part_applications() {
     build_tests
     local suite name
-    for suite in $PYTHON_APPLICATIONS netbox_unprofiled zabbix marquez; do
-        name=${suite%_unprofiled}
+    for suite in $PYTHON_APPLICATIONS netbox_unprofiled netbox_migrations zabbix marquez; do
+        name=${suite%%_*}
         if is_missing "tools for deploy/applications" || is_missing "$CACHE/$name" || is_missing "$name-demo"; then
             echo "tests on the application $suite: a prerequisite is missing" >>"$STRONGROOM_NOT_RUN_FILE"
         else

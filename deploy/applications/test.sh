@@ -3,7 +3,7 @@
 #
 #   STRONGROOM_PROGRAMS=target/debug deploy/applications/test.sh SUITE [ARGUMENT...]
 #
-# The suites are netbox, netbox_unprofiled, ckan, hive, nautobot, zabbix and marquez.
+# The suites are netbox, netbox_unprofiled, netbox_migrations, ckan, hive, nautobot, zabbix and marquez.
 # `scripts/check.sh --full applications` installs the applications and runs this for each. The arguments go to unittest.
 #
 #   STRONGROOM_CORPORA        directory of the public corpora, for NetBox
@@ -15,14 +15,14 @@ set -euo pipefail
 here=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/strongroom
 suite=${1:-}
-application=${suite%_unprofiled}
+application=${suite%%_*}
 
 fail() {
     echo "deploy/applications/test.sh: $1" >&2
     exit 2
 }
 
-[[ -f $here/test_$suite.py ]] || fail "name a suite: netbox, netbox_unprofiled, ckan, hive, nautobot, zabbix or marquez"
+[[ -f $here/test_$suite.py ]] || fail "name a suite: netbox, netbox_unprofiled, netbox_migrations, ckan, hive, nautobot, zabbix or marquez"
 [[ -x ${STRONGROOM_PROGRAMS:-}/strongroom ]] || fail "set STRONGROOM_PROGRAMS to the directory that contains strongroom"
 [[ -d $cache/$application ]] || fail "$application is not installed: run scripts/check.sh --full applications"
 

@@ -290,12 +290,13 @@ impl SegmentSpool {
         self.with(|journal| journal.segments.get_mut(&name).map(|it| it.signed_by.insert(depot)));
     }
 
-    /// Records that a depot holds exactly the segments in its signed listing, whatever receipts it sent earlier.
+    /// Records that a depot holds exactly the segments in its signed listing, whatever receipts it sent earlier. It lists a
+    /// corrupt one as empty.
     pub(crate) fn note_listed(&self, depot: DepotId, listed: &[StoredSegment]) {
         let sizes: BTreeMap<SegmentName, u64> = listed.iter().map(|it| (it.name, it.bytes)).collect();
         self.with(|journal| {
             for (name, spooled) in &mut journal.segments {
-                if sizes.get(name).is_some_and(|bytes| spooled.bytes == 0 || spooled.bytes == *bytes) {
+                if sizes.get(name).is_some_and(|bytes| *bytes > 0 && (spooled.bytes == 0 || spooled.bytes == *bytes)) {
                     spooled.signed_by.insert(depot);
                 } else {
                     spooled.signed_by.remove(&depot);

@@ -70,6 +70,10 @@ fn show_table(output: &Output, transactions: &[LoggedTransaction]) {
             let changes = [class.clone(), text::count(counts.inserted), text::count(counts.updated), deleted];
             table.row(std::mem::take(&mut head).into_iter().chain(changes));
         }
+        if it.changes_catalog || it.opens_gap {
+            let what = if it.changes_catalog { "(catalog change)" } else { "(can't be replayed)" };
+            table.row(head.into_iter().chain([what, "", "", ""].map(str::to_owned)));
+        }
     }
     if !table.is_empty() {
         output.table(&table);

@@ -6,6 +6,7 @@ mod fixture;
 mod follower;
 mod golden;
 mod history;
+mod migrations;
 mod topology;
 mod transactions;
 mod policy;

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use crate::failure::{Failure, number};
 use crate::quote;
 use crate::session::Session;
@@ -16,7 +18,7 @@ pub(crate) const TRANSACTIONAL_ENGINES: [&str; 2] = ["innodb", "rocksdb"];
 /// Tables that are probed per request.
 const TABLES_AT_ONCE: usize = 200;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum TableKind {
     Base,
     /// MariaDB's `WITH SYSTEM VERSIONING`.
@@ -27,7 +29,7 @@ pub(crate) enum TableKind {
 }
 
 /// A table, view or sequence.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Table {
     pub(crate) name: String,
     pub(crate) kind: TableKind,
@@ -42,7 +44,7 @@ pub(crate) struct Table {
     pub(crate) fault: Option<String>,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct TableColumn {
     pub(crate) name: String,
     pub(crate) position: u32,
@@ -58,14 +60,14 @@ pub(crate) struct TableColumn {
     pub(crate) expression: String,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct UniqueKey {
     pub(crate) name: String,
     /// An expression has an empty name.
     pub(crate) columns: Vec<String>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ForeignKey {
     pub(crate) name: String,
     pub(crate) columns: Vec<String>,

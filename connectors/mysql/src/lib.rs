@@ -33,6 +33,7 @@ mod json_numbers;
 mod lexer;
 mod import;
 mod live;
+mod locks;
 mod log;
 mod marker;
 mod metadata;

@@ -1,7 +1,7 @@
 //! The binlog as the transaction log of a continuous source.
 //!
 //! ```text
-//!   base (same server, same tables?) ─► tables (decoders, foreign keys)
+//!   base (same server?), its catalog ─► tables (decoders, foreign keys)
 //!                                          │
 //!   binlog ─► reader ─► transactions ─► records ─► journal entries
 //!               ├─ probe (how current? still at the URL?) ─► marks
@@ -11,7 +11,9 @@
 //! The server keeps no state for a reader, so there is nothing to create, acknowledge or remove.
 
 pub(crate) mod base;
+pub(crate) mod catalog;
 mod commit_times;
+mod ddl;
 mod divergence;
 mod foreign_keys;
 mod members;
@@ -22,15 +24,18 @@ mod tables;
 mod trail;
 mod transactions;
 
-use strongroom_connector::log::{Bookmark, Divergence, FollowOptions, Following, Readiness, TransactionLog};
+use strongroom_connector::log::{
+    Bookmark, CATALOG_KEY, Divergence, FollowOptions, Following, Readiness, TransactionLog,
+};
 use strongroom_connector::source::SourceError;
 use strongroom_core::id::SourceId;
 use strongroom_journal::Gap;
 
 use self::base::Base;
+use self::catalog::Catalog;
 use self::probe::Probe;
 use self::reader::{BinlogReader, Start};
-use self::tables::{Catalog, Tables};
+use self::tables::Tables;
 use self::trail::Trail;
 use self::transactions::Transactions;
 use crate::binlog::state::LogState;
@@ -134,10 +139,16 @@ impl TransactionLog for MysqlLog {
         if let Err(cause) = binlog::bytes_since(&mut session, &from)? {
             return lost(cause);
         }
-        let catalog = Catalog::read(&mut session, &self.endpoint.database)?;
-        if catalog.definitions.table_checksum() != base.table_checksum {
-            return gap("the schema changed");
-        }
+        let present = Catalog::read(&mut session, &self.endpoint.database)?;
+        let recorded = || serde_json::from_str::<Catalog>(options.base.get(CATALOG_KEY)?).ok();
+        let (expects_ddl, catalog) = if present.table_checksum() == base.table_checksum {
+            (false, present)
+        } else if let Some(mut recorded) = recorded() {
+            recorded.counters.extend(present.counters.clone());
+            (!recorded.fits(&present), recorded)
+        } else {
+            return gap(Gap::SCHEMA_CHANGED);
+        };
         let tables = Tables::new(&mut session, &state, &catalog, &options.schemas)?;
         session.select(replicas::READER_DATABASE)?;
         let mut probe = Probe::new(self.clone(), Connection { session, place, state });
@@ -146,7 +157,8 @@ impl TransactionLog for MysqlLog {
             Err(cause) => return lost(cause),
         };
         let log = Reader::start(stream, &from, u64::MAX, AtEnd::Wait)?;
-        let reader = BinlogReader::new(log, probe, Transactions::new(tables, start), Start { base, sample, trail });
+        let from = Start { base, sample, trail, expects_ddl };
+        let reader = BinlogReader::new(log, probe, Transactions::new(tables, start), from);
         Ok(Following::Reader(Box::new(reader)))
     }
 

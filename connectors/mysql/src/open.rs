@@ -26,9 +26,9 @@ use crate::place::Place;
 use crate::place::currency::Currency;
 use crate::session::{Session, pause};
 use crate::staged::Names;
-use crate::{metadata, quiet_start};
+use crate::{locks, metadata, quiet_start};
 
-const ATTEMPTS: u32 = 4;
+const ATTEMPTS: u32 = 6;
 
 const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY";
 
@@ -75,6 +75,25 @@ pub(crate) fn with_retries<T>(mut attempt: impl FnMut() -> Result<T, SourceError
     attempt()
 }
 
+/// Describes the tables, which must still be those that were listed and probed.
+fn describe_probed(
+    session: &mut Session,
+    endpoint: &Endpoint,
+    names: &Names,
+    listed: Vec<Table>,
+) -> Result<Vec<Table>, SourceError> {
+    let mut tables = catalog::describe(session, &endpoint.database)?;
+    tables.retain(|table| names.covers(&table.name));
+    if !tables.iter().map(|table| &table.name).eq(listed.iter().map(|table| &table.name)) {
+        let message = "tables were created or dropped while the snapshot was started";
+        return Err(SourceError::engine(Code::SourceChanged, endpoint.to_string(), message));
+    }
+    for (table, probed) in tables.iter_mut().zip(listed) {
+        table.fault = probed.fault;
+    }
+    Ok(tables)
+}
+
 /// Starts the snapshots, on at most `readers` connections.
 pub(crate) fn start(
     endpoint: &Endpoint,
@@ -91,6 +110,9 @@ pub(crate) fn start(
     }
     let mut listed = catalog::list(&mut first, &endpoint.database)?;
     listed.retain(|table| names.covers(&table.name));
+    if purpose != Purpose::Verification {
+        findings.extend(locks::await_tables(&mut first, endpoint, &listed, options.lock_wait)?);
+    }
     let is_large = listed.iter().map(|table| table.bytes_estimate).sum::<u64>() > options.part_bytes;
     let wanted = if is_large { readers.saturating_sub(1) } else { 0 };
     let mut others = Session::open_more(endpoint, Side::Source, wanted)?;
@@ -142,18 +164,11 @@ pub(crate) fn start(
     }
     options.after_snapshot.iter().for_each(|hook| hook());
     for session in std::iter::once(&mut first).chain(&mut others) {
-        session.set_lock_wait(options.lock_wait)?;
+        session.execute(locks::WITHOUT_WAITING)?;
         catalog::probe(session, &mut listed)?;
+        session.set_lock_wait(options.lock_wait)?;
     }
-    let mut tables = catalog::describe(&mut first, &endpoint.database)?;
-    tables.retain(|table| names.covers(&table.name));
-    if !tables.iter().map(|table| &table.name).eq(listed.iter().map(|table| &table.name)) {
-        let message = "tables were created or dropped while the snapshot was started";
-        return Err(SourceError::engine(Code::SourceChanged, endpoint.to_string(), message));
-    }
-    for (table, probed) in tables.iter_mut().zip(listed) {
-        table.fault = probed.fault;
-    }
+    let tables = describe_probed(&mut first, endpoint, names, listed)?;
     Ok(Snapshots { first, others, place, position, times, inexact, tables, findings })
 }
 

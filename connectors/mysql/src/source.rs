@@ -15,6 +15,7 @@ use crate::consistent_view::{MysqlView, Reading};
 use crate::definitions::{Definitions, members};
 use crate::endpoint::Endpoint;
 use crate::log::base::Base;
+use crate::log::catalog::Catalog;
 use crate::monitor::Monitor;
 use crate::open::{self, Purpose, Snapshots};
 use crate::options::MysqlOptions;
@@ -68,9 +69,10 @@ impl MysqlSource {
             ..SourceMetadata::default()
         };
         let (mut blobs, mut versions, mut definitions) = (Vec::new(), Vec::new(), Definitions::default());
-        let mut table_checksum = 0;
+        let mut catalog = None;
         if self.restored.is_none() {
-            (definitions, table_checksum) = self.describe(&mut snapshots, options, &mut facts)?;
+            let described = self.describe(&mut snapshots, options, &mut facts)?;
+            (definitions, catalog) = (described.0, Some(described.1));
             versions = history::capture(&snapshots.tables, &mut definitions, &mut facts.findings);
             if purpose == Purpose::Backup {
                 read_row_metadata(&mut snapshots, &mut definitions)?;
@@ -103,8 +105,8 @@ impl MysqlSource {
         } else {
             Err(Gap::new("the view is not for a backup"))
         };
-        if tracker.is_ok() {
-            Base::record(&mut snapshots.first, &snapshots.place.identity, table_checksum, &mut facts.position)?;
+        if let Some(catalog) = catalog.filter(|_| tracker.is_ok()) {
+            Base::record(&mut snapshots.first, &snapshots.place.identity, &catalog, &mut facts.position)?;
         }
         Ok(MysqlView {
             endpoint: self.endpoint.clone(),
@@ -119,19 +121,19 @@ impl MysqlSource {
         })
     }
 
-    /// Reads the definitions, and reports what the login can't see or check. Also returns the checksum of the tables
-    /// as the server prints them.
+    /// Reads the definitions, and reports what the login can't see or check. Also returns the tables as the server
+    /// prints them.
     fn describe(
         &self,
         snapshots: &mut Snapshots,
         options: &CaptureOptions,
         facts: &mut SourceMetadata,
-    ) -> Result<(Definitions, u32), SourceError> {
+    ) -> Result<(Definitions, Catalog), SourceError> {
         let (Snapshots { first, tables, place, .. }, database) = (snapshots, &self.endpoint.database);
         marker::refuse(first, &self.endpoint)?;
         metadata::measure_clock(first, &mut facts.position)?;
         let (mut definitions, findings) = definitions::read(first, tables, |name| self.names.covers(name))?;
-        let table_checksum = definitions.table_checksum();
+        let catalog = Catalog::new(tables, &definitions);
         definitions.indirect_grants = indirect_grants::read(first, database, &definitions.grants)?;
         facts.findings.extend(findings);
         facts.findings.extend(members::recover(first, tables, &mut definitions)?);
@@ -147,7 +149,7 @@ impl MysqlSource {
             table.fault = (!is_defined).then(|| "its definition can't be read".to_owned());
         }
         facts.settings.insert("collation".to_owned(), definitions.collation.clone());
-        Ok((definitions, table_checksum))
+        Ok((definitions, catalog))
     }
 
     /// Restored rows are read by the snapshot's schema, because another server may name the same types differently, or

@@ -16,7 +16,10 @@
 
 mod dump;
 pub(crate) mod model;
-mod query;
+pub(crate) mod query;
+
+use std::sync::mpsc::RecvTimeoutError;
+use std::time::Duration;
 
 use dump::DumpRequest;
 pub(crate) use dump::{find_pg_dump, installed_pg_dumps};
@@ -27,6 +30,7 @@ use strongroom_connector::source::{NativeBlob, SourceError};
 use strongroom_core::error::Code;
 
 use super::endpoint::Endpoint;
+use super::locks::{POLL_INTERVAL, Watch};
 use super::options::PostgresOptions;
 use super::session::Session;
 use super::{encoding, fingerprint};
@@ -37,12 +41,22 @@ pub(crate) fn capture(
     endpoint: &Endpoint,
     options: &PostgresOptions,
     snapshot: &str,
+    watch: Watch<'_>,
 ) -> Result<Vec<NativeBlob>, SourceError> {
     let tool = find_pg_dump(options.pg_dump.as_deref(), leader.version())?;
     let is_raw = leader.is_ascii() || encoding::has_raw_definitions(leader)?;
     let (environment, option) = (&endpoint.tool_environment(leader.route())?, Some(format!("--snapshot={snapshot}")));
     let request = DumpRequest { tool, environment, option, lock_wait: options.others_wait_max, is_raw };
-    let (catalog, definitions) = dump::run(&request, || from_catalog(leader, is_raw));
+    let (catalog, definitions) = dump::run(&request, |running| {
+        let catalog = watch.read_unlocked(leader, options.lock_wait, |leader| from_catalog(leader, is_raw));
+        // `pg_dump` waits for views without a timeout.
+        let mut watched = Ok(());
+        while running.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            let wait_max = if catalog.is_ok() { options.others_wait_max } else { Duration::ZERO };
+            watched = watched.and(watch.check(leader, wait_max));
+        }
+        catalog.and_then(|catalog| watched.map(|()| catalog))
+    });
     let mut blobs = catalog?;
     blobs.extend(definitions?);
     Ok(blobs)
@@ -62,7 +76,7 @@ pub(crate) fn dump_definitions(
         lock_wait: options.others_wait_max,
         is_raw,
     };
-    dump::run(&request, || ()).1
+    dump::run(&request, |_| ()).1
 }
 
 /// The catalog fingerprint among the blobs.

@@ -143,6 +143,14 @@ impl Connector for PostgresConnector {
         })
     }
 
+    fn advance_sequences(
+        &self,
+        blobs: &[NativeBlob],
+        greatest: &mut dyn FnMut(&str, &str) -> Option<i64>,
+    ) -> Result<Option<Vec<u8>>, SourceError> {
+        sequences::advanced(blobs, greatest)
+    }
+
     fn deferrable_classes(
         &self,
         blobs: &[NativeBlob],

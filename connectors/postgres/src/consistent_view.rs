@@ -14,24 +14,17 @@ use strongroom_connector::source::{
 };
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
-use tokio_postgres::types::Type;
 
 use super::classes::ClassReader;
 use super::copy::RowParser;
 use super::endpoint::Endpoint;
 use super::failure::{RECOVERY_CONFLICT, is_damage};
+use super::locks::Watch;
 use super::open::READING;
 use super::options::PostgresOptions;
 use super::row_versions::RowVersions;
 use super::session::Session;
 use super::{blobs, large_objects, type_changes};
-
-/// Who waits for a lock that one of ours is in the way of, and for how long by now.
-const WAITING: &str = "SELECT a.pid, extract(epoch FROM clock_timestamp() - {since})::float8,
-        coalesce(l.relation::regclass::text, 'an object'), coalesce(nullif(a.application_name, ''), a.usename, '?')
-    FROM pg_locks l JOIN pg_stat_activity a ON a.pid = l.pid
-    WHERE NOT l.granted AND pg_blocking_pids(l.pid) && $1::int4[]
-    ORDER BY 2 DESC LIMIT 1";
 
 /// Interval between the full scans that audit row versions.
 const AUDIT_INTERVAL: Duration = Duration::from_hours(7 * 24);
@@ -39,6 +32,8 @@ const AUDIT_INTERVAL: Duration = Duration::from_hours(7 * 24);
 /// An open consistent view.
 pub(crate) struct PostgresView {
     pub(crate) endpoint: Endpoint,
+    /// The endpoint in messages.
+    pub(crate) subject: String,
     pub(crate) options: PostgresOptions,
     pub(crate) leader: Mutex<Session>,
     pub(crate) lanes: Vec<Mutex<Session>>,
@@ -52,7 +47,6 @@ pub(crate) struct PostgresView {
     pub(crate) records_only: bool,
     /// Read for verification: the target compares the definitions itself.
     pub(crate) under_restore: bool,
-    pub(crate) version: i32,
 }
 
 impl PostgresView {
@@ -85,6 +79,10 @@ impl PostgresView {
 
     fn leader(&self) -> MutexGuard<'_, Session> {
         self.leader.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn watch(&self) -> Watch<'_> {
+        Watch { pids: &self.pids, subject: &self.subject }
     }
 
     fn wrong(&self, what: &str) -> SourceError {
@@ -139,13 +137,14 @@ impl ConsistentView for PostgresView {
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {
+        let (leader, watch, wait) = (&mut *self.leader(), self.watch(), self.options.lock_wait);
         if self.records_only {
-            return blobs::catalog_and_sequences(&mut self.leader());
+            return watch.read_unlocked(leader, wait, blobs::catalog_and_sequences);
         }
         if self.under_restore {
-            return Ok(vec![blobs::sequences(&mut self.leader())?]);
+            return Ok(vec![watch.read_unlocked(leader, wait, blobs::sequences)?]);
         }
-        blobs::capture(&mut self.leader(), &self.endpoint, &self.options, &self.snapshot)
+        blobs::capture(leader, &self.endpoint, &self.options, &self.snapshot, watch)
             .map_err(|error| self.advised(error))
     }
 
@@ -156,21 +155,7 @@ impl ConsistentView for PostgresView {
     fn check(&self) -> Result<(), SourceError> {
         // A leader in use is a leader at work: the next check comes.
         let Ok(mut leader) = self.leader.try_lock() else { return Ok(()) };
-        // The list of sessions is cached for the length of a transaction, and the leader's is long.
-        leader.batch("SELECT pg_stat_clear_snapshot()").map_err(|error| self.advised(error))?;
-        let since = if self.version >= 14 { "l.waitstart" } else { "a.query_start" };
-        let rows = leader.rows(&WAITING.replace("{since}", since), &[(&self.pids, Type::INT4_ARRAY)])?;
-        let Some(row) = rows.first() else { return Ok(()) };
-        let seconds: Option<f64> = leader.cell(row, 1)?;
-        if seconds.unwrap_or_default() < self.options.others_wait_max.as_secs_f64() {
-            return Ok(());
-        }
-        let (pid, object, who): (i32, String, String) =
-            (leader.cell(row, 0)?, leader.cell(row, 2)?, leader.cell(row, 3)?);
-        let message = format!(
-            "aborted, because {who} (process {pid}) is waiting for {object} and blocks all later queries on it"
-        );
-        Err(SourceError::engine(Code::SourceLocked, self.endpoint.to_string(), message))
+        self.watch().check(&mut leader, self.options.others_wait_max).map_err(|error| self.advised(error))
     }
 
     fn close(self: Box<Self>) -> Result<Vec<Finding>, SourceError> {

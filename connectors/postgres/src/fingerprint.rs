@@ -23,7 +23,7 @@ type Kind = (&'static str, &'static str);
 pub(crate) fn read(session: &mut Session, is_raw: bool) -> Result<Fingerprint, SourceError> {
     if is_raw && !session.is_ascii() {
         session.pass_bytes(true)?;
-        let fingerprint = read(session, is_raw)?;
+        let fingerprint = read(session, is_raw).inspect_err(|_| session.forget_raw_bytes())?;
         session.pass_bytes(false)?;
         return Ok(fingerprint);
     }

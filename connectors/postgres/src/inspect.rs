@@ -46,7 +46,7 @@ impl PostgresSource {
         let mut leader = Session::open(self.endpoint(), Side::Source)?;
         leader.batch(&format!("SET lock_timeout TO {}; {BEGIN}", self.options().lock_wait.as_millis()))?;
         let (tables, estimates) = list_tables(&mut leader)?;
-        let mut opened = Opened { leader, established: None, snapshot: String::new(), tables, estimates };
+        let mut opened = Opened { leader, established: None, snapshot: String::new(), tables, estimates, waited: None };
         let mut facts = self.facts(&mut opened)?;
         let mut classes = self.guess_classes(&mut opened)?;
         let mut refusals = self.refusals(&mut opened);

@@ -33,6 +33,7 @@ mod inspect;
 mod large_objects;
 mod import;
 mod live;
+mod locks;
 mod log;
 mod marker;
 mod names;

@@ -3,9 +3,9 @@
 //! `pgoutput` would need a publication, which can make the application's `UPDATE` statements fail.
 //!
 //! ```text
-//!   replication connection ─► test_decoding ─► tables, transcoder ─┐
-//!                                                                  ├─► reader ─► journal entries
-//!   ordinary connection ────► monitor: catalog stamp, sequences ───┘
+//!   replication connection ─► test_decoding ─► tables, transcoder ────────────────┐
+//!                                                                                 ├─► reader ─► journal entries
+//!   ordinary connection ────► monitor ─► stamp ─► shape ─► suspicions ─► survey ──┘
 //! ```
 
 mod history;
@@ -15,8 +15,12 @@ mod monitor;
 mod reader;
 mod readiness;
 mod replication;
+mod sequences;
+mod shape;
 pub(crate) mod slot;
 pub(crate) mod stamp;
+mod survey;
+mod suspicion;
 mod tables;
 mod test_decoding;
 mod transcoder;

@@ -7,8 +7,8 @@
 //!
 //! ```text
 //!   list (own short transaction) ──► BEGIN, LOCK … ACCESS SHARE ──► export snapshot ──► list again inside
-//!        ▲                                │ waits too long                                 │ differs
-//!        └──────── roll back, pause ◄─────┴────────────────────────────────────────────────┘
+//!        ▲                                │ refused at once                                │ differs
+//!        └──────── roll back, wait ◄──────┴────────────────────────────────────────────────┘
 //!                                                                               agrees │
 //!                                                   workers: SET TRANSACTION SNAPSHOT ◄┘
 //! ```
@@ -18,15 +18,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use strongroom_connector::source::SourceError;
+use strongroom_connector::source::{Finding, SourceError};
 use strongroom_connector::view_time;
 use strongroom_core::error::Code;
 use strongroom_core::time::Interval;
+use strongroom_platform::clock::{Clock as _, SystemClock};
 use tokio_postgres::error::SqlState;
 
 use super::catalog::{Table, list_tables};
 use super::endpoint::Endpoint;
 use super::failure::Side;
+use super::locks::{self, Blocker};
 use super::names::{class_name, qualified, quoted};
 use super::options::{OpenStep, PostgresOptions};
 use super::session::{Session, pause};
@@ -34,9 +36,6 @@ use super::{health, marker};
 
 /// How often a changed catalog is accepted as a reason to start again.
 const CHANGED_RETRIES: u32 = 2;
-
-/// The pause before the second attempt at the locks; it doubles with each further one.
-const LOCK_PAUSE: Duration = Duration::from_millis(200);
 
 /// Tables named in one `LOCK` statement.
 const LOCK_TABLES: usize = 500;
@@ -59,11 +58,13 @@ pub(crate) struct Opened {
     pub(crate) tables: Vec<Table>,
     /// Guesses of row counts by table.
     pub(crate) estimates: BTreeMap<u32, u64>,
+    /// Says whom the backup has waited for.
+    pub(crate) waited: Option<Finding>,
 }
 
 enum Attempt {
     Done(Box<Opened>),
-    Locked(SourceError),
+    Locked(Option<Blocker>),
     Changed(String),
 }
 
@@ -74,16 +75,20 @@ pub(crate) fn open_snapshot(
     options: &PostgresOptions,
     restored: Option<&[String]>,
 ) -> Result<Opened, SourceError> {
-    let (mut locked, mut changed) = (0, 0);
+    let (started, mut blocked_by, mut changed) = (SystemClock.monotonic(), None, 0);
     loop {
+        let waited = SystemClock.monotonic().since(started);
         match attempt(endpoint, options, restored)? {
-            Attempt::Done(opened) => return Ok(*opened),
-            Attempt::Locked(error) => {
-                locked += 1;
-                if locked >= options.lock_attempts.max(1) {
-                    return Err(error);
+            Attempt::Done(opened) => {
+                let note = |who| Finding::note("locks", format!("waited {:.1} s for {who}", waited.as_secs_f64()));
+                return Ok(Opened { waited: blocked_by.map(note), ..*opened });
+            }
+            Attempt::Locked(blocker) => {
+                if SystemClock.monotonic().since(started) >= options.lock_wait * options.lock_attempts {
+                    return Err(locks::timed_out(&endpoint.to_string(), blocker.as_ref()));
                 }
-                pause(LOCK_PAUSE * 2_u32.saturating_pow(locked - 1));
+                blocked_by =
+                    blocked_by.filter(|_| blocker.is_none()).or_else(|| Some(Blocker::describe(blocker.as_ref())));
             }
             Attempt::Changed(what) => {
                 changed += 1;
@@ -133,18 +138,17 @@ fn attempt(
     for tables in lockable(&planned).chunks(LOCK_TABLES) {
         let names: Vec<String> =
             tables.iter().map(|table| format!("ONLY {}", qualified(&table.schema, &table.name))).collect();
-        let locked = leader.try_batch(&format!("LOCK TABLE {} IN ACCESS SHARE MODE", names.join(", ")));
+        let locked = leader.try_batch(&format!("LOCK TABLE {} IN ACCESS SHARE MODE NOWAIT", names.join(", ")));
         match locked.map_err(|refusal| (refusal.state, refusal.error)) {
             Ok(()) => {}
-            Err((Some(SqlState::LOCK_NOT_AVAILABLE | SqlState::T_R_DEADLOCK_DETECTED), _)) => {
-                return Ok(Attempt::Locked(could_not_lock(endpoint)));
-            }
+            Err((Some(SqlState::LOCK_NOT_AVAILABLE), _)) => return give_way(leader, &planned).map(Attempt::Locked),
             Err((Some(SqlState::UNDEFINED_TABLE | SqlState::INVALID_SCHEMA_NAME), error)) => {
                 return Ok(Attempt::Changed(error.to_string()));
             }
             Err((_, error)) => return Err(error),
         }
     }
+    leader.batch(locks::BRIEFLY)?;
     tell(OpenStep::Locked);
     let (row, established) = view_time::timed(|| leader.one("SELECT pg_export_snapshot()", &[]));
     let snapshot = leader.cell(&row?, 0)?;
@@ -153,7 +157,19 @@ fn attempt(
     if tables != planned {
         return Ok(Attempt::Changed(difference(&planned, &tables)));
     }
-    Ok(Attempt::Done(Box::new(Opened { leader, snapshot, established: Some(established), tables, estimates })))
+    let established = Some(established);
+    Ok(Attempt::Done(Box::new(Opened { leader, snapshot, established, tables, estimates, waited: None })))
+}
+
+/// Releases the locks so far, and only then waits for the session that is in the way.
+fn give_way(mut leader: Session, tables: &[Table]) -> Result<Option<Blocker>, SourceError> {
+    leader.batch("ROLLBACK")?;
+    let blocker = Blocker::find(&mut leader, &tables.iter().map(|table| table.oid).collect::<Vec<_>>())?;
+    match &blocker {
+        Some(blocker) => blocker.wait(&mut leader)?,
+        None => pause(locks::POLL_INTERVAL),
+    }
+    Ok(blocker)
 }
 
 /// The tables. In a restored database, tables of extensions count only if rows were loaded into them.
@@ -167,11 +183,6 @@ fn list(leader: &mut Session, restored: Option<&[String]>) -> Result<(Vec<Table>
 
 fn lockable(tables: &[Table]) -> Vec<&Table> {
     tables.iter().filter(|table| table.is_captured()).collect()
-}
-
-fn could_not_lock(endpoint: &Endpoint) -> SourceError {
-    let message = "timed out locking the tables for reading: another session is altering them";
-    SourceError::engine(Code::SourceLocked, endpoint.to_string(), message)
 }
 
 /// Why the tables can't be captured: the login may not read some, or would see only some rows of others.

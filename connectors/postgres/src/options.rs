@@ -37,9 +37,9 @@ pub struct PostgresOptions {
     /// How long others may queue behind the capture's locks before it gives up. Only changes of a table's shape queue
     /// there, but everything that comes after them queues too: an application stands still for as long.
     pub others_wait_max: Duration,
-    /// How long one attempt to lock all tables may wait.
+    /// How long one wait for a lock may last.
     pub lock_wait: Duration,
-    /// Attempts to lock all tables, with growing pauses between them.
+    /// For how many times `lock_wait` a backup tries to lock all tables.
     pub lock_attempts: u32,
     /// Tables are read in parts of about this size, so that lanes end at about the same time.
     pub part_bytes: u64,
@@ -66,7 +66,7 @@ impl Default for PostgresOptions {
             pg_dump: None,
             others_wait_max: Duration::from_secs(10),
             lock_wait: Duration::from_secs(5),
-            lock_attempts: 4,
+            lock_attempts: 12,
             part_bytes: 32 << 20,
             long_transaction: Duration::from_hours(1),
             standby_behind_max: None,

@@ -146,6 +146,11 @@ impl Session {
         self.batch(if is_raw { "SET client_encoding TO 'SQL_ASCII'" } else { "SET client_encoding TO 'UTF8'" })
     }
 
+    /// Notes that a rollback will take back [`Self::pass_bytes`].
+    pub(crate) const fn forget_raw_bytes(&mut self) {
+        self.is_ascii = false;
+    }
+
     /// How many more connections the limits of login and database allow.
     pub(crate) fn spare_connections(&mut self) -> Result<usize, SourceError> {
         let rows = self.rows(SPARE_CONNECTIONS, &[])?;

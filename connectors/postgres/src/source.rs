@@ -73,9 +73,9 @@ impl Source for PostgresSource {
         let row_versions =
             self.restored.is_none().then(|| RowVersions::open(&mut opened.leader, &scans)).transpose()?;
         let pids = lanes.iter().chain([&opened.leader]).map(super::session::Session::pid).collect();
-        let version = opened.leader.version();
         Ok(Box::new(PostgresView {
             endpoint: self.endpoint.clone(),
+            subject: self.endpoint.to_string(),
             options: self.options.clone(),
             leader: Mutex::new(opened.leader),
             lanes: lanes.into_iter().map(Mutex::new).collect(),
@@ -87,7 +87,6 @@ impl Source for PostgresSource {
             row_versions,
             records_only: options.records_only,
             under_restore: self.restored.is_some(),
-            version,
         }))
     }
 
@@ -125,6 +124,7 @@ impl PostgresSource {
         if let Some(established) = opened.established {
             strongroom_connector::view_time::record(&mut facts.position, established);
         }
+        facts.findings.extend(opened.waited.take());
         facts.findings.extend(opened.tables.iter().flat_map(table_findings));
         if self.restored.is_none() {
             facts.findings.extend(obstacles::findings(&mut opened.leader, &opened.tables)?);

@@ -248,9 +248,10 @@ impl AgentService {
 
     async fn record_comparison(&self, peer: &PeerIdentity, request: &SourceReport) -> Result<Done, Failure> {
         let source = SourceId(fixed(&request.source, "a source's id")?);
-        let report =
+        let mut report =
             serde_json::from_slice(&request.report).map_err(|_| rejected("malformed", "the report is not valid"))?;
         self.own_source(peer, source).await?;
+        self.links.journals(|it| it.add_stored_extent(source, &mut report));
         let command = Command::from(ReportComparison { source, report });
         super::features::ensure_implicitly(&self.engine, self.members.as_deref(), command.feature_level()).await?;
         Ok(done(ask(&self.engine, sessionless(command, peer)?).await?))

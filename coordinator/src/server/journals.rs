@@ -18,7 +18,8 @@ use strongroom_platform::clock::MonotonicTime;
 use strongroom_proto::common::v1::SourceReport;
 use strongroom_proto::depots::v1::JournalTip;
 use strongroom_retention::elapsed_ms;
-use strongroom_retention::journal::{History, JournalState, JournalStatus, Progress, Span, Tip};
+use strongroom_retention::journal::{CATALOG_CHANGED, History, JournalState, JournalStatus, Progress, Span, Tip};
+use strongroom_retention::suspects::ComparisonReport;
 
 use crate::scheduler::AGENT_AWAY_MS;
 use crate::state::catalog::retention::journal;
@@ -102,6 +103,16 @@ impl JournalReports {
         }
     }
 
+    /// Completes a report on an interval that its agent did not have, as after a failover or the loss of its cache. The
+    /// depots' segments still cover that interval up to their last mark.
+    pub(super) fn add_stored_extent(&self, source: SourceId, report: &mut ComparisonReport) {
+        let tips = self.depots.values().filter_map(|tips| tips.get(&source));
+        let stored = tips.filter(|tip| tip.base.saturating_add(1) == report.sequence).map(|tip| tip.until).max();
+        if let Some(journal) = report.journal.as_mut().filter(|it| !it.is_absorbed && it.gaps.is_empty()) {
+            journal.gaps.extend(stored.zip(journal.taken).map(|(from, until)| Span { from: from.min(until), until }));
+        }
+    }
+
     /// The sources for which agents request a snapshot.
     pub(super) fn requests(&self, now: MonotonicTime) -> BTreeSet<(AgentId, SourceId)> {
         let mut requests = BTreeSet::new();
@@ -156,11 +167,12 @@ impl Observation<'_> {
         let Some(view) = self.view else { return JournalState::Stopped };
         let is_current = heard_ago_ms.is_some_and(|ago_ms| ago_ms < AGENT_AWAY_MS);
         let is_new_leader = ms_since(view.now, view.term_started) < AGENT_AWAY_MS;
+        let lacks_base = progress.wants_snapshot && progress.reason != CATALOG_CHANGED;
         if is_current && progress.failure.is_some() {
             JournalState::Stalled
         } else if history.started.is_none() {
             JournalState::Starting
-        } else if is_current && (progress.gap_since.is_some() || progress.wants_snapshot) {
+        } else if is_current && (progress.gap_since.is_some() || lacks_base) {
             JournalState::Gap
         } else if is_new_leader && (!is_current || progress.confirmed_age_ms.is_none()) {
             JournalState::Unknown

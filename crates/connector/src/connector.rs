@@ -162,6 +162,17 @@ pub trait Connector: Send + Sync {
         Ok(Vec::new())
     }
 
+    /// The blob `sequences` with each sequence past the greatest value in the columns that it feeds; `None` if all are.
+    /// `greatest` takes a class and a column.
+    #[doc(hidden)]
+    fn advance_sequences(
+        &self,
+        _blobs: &[NativeBlob],
+        _greatest: &mut dyn FnMut(&str, &str) -> Option<i64>,
+    ) -> Result<Option<Vec<u8>>, SourceError> {
+        Ok(None)
+    }
+
     /// Those of a snapshot's classes that a restore can leave empty, and fill while the database is in use. `None` if
     /// the engine has no restores by tier.
     fn deferrable_classes(

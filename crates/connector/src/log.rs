@@ -18,6 +18,11 @@ use strongroom_journal::{Coverage, Entry, Gap, Position};
 
 use crate::source::{Finding, SourceError};
 
+/// The entry of a view's position that describes its tables for a reader, which may start after they have changed. A
+/// backup passes it to [`FollowOptions::base`], and leaves it out of the manifest.
+#[doc(hidden)]
+pub const CATALOG_KEY: &str = "log_catalog";
+
 /// A setting or grant that the server lacks.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 pub struct Prerequisite {
@@ -136,15 +141,14 @@ pub trait LogReader: Send {
 
     /// Returns the next entry, or `None` if there is none within about `timeout`.
     ///
-    /// It returns no [`Entry::Start`], and no transaction without changes. It must not be called after a gap or an
-    /// error, either of which can interrupt a transaction.
+    /// It returns no [`Entry::Start`]. A transaction without changes stands for a change of the catalog that the rows still
+    /// fit. It must not be called after a gap or an error, either of which can interrupt a transaction.
     fn next(&mut self, timeout: Duration) -> Result<Option<Entry>, SourceError>;
 
     /// Notes the server's time and the end of its log, and replaces any pending request.
     ///
-    /// Once [`Self::next`] has returned every transaction that was committed before this call, it samples the catalog
-    /// and the sequences between two transactions, in a view that contains all transactions that it has returned. It
-    /// then returns an [`Entry::Mark`], or a gap if the catalog has changed. This also happens on an idle server.
+    /// Once [`Self::next`] has returned every transaction that was committed before this call, it samples the sequences,
+    /// and returns an [`Entry::Mark`]. This also happens on an idle server. A mark that precedes a gap needs no request.
     fn request_mark(&mut self) -> Result<(), SourceError>;
 
     /// Describes the history up to the last commit or mark that [`Self::next`] has returned.

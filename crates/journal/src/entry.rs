@@ -112,7 +112,7 @@ pub struct Commit {
     pub time: WallTime,
 }
 
-/// Confirms that the schema was still the base snapshot's after all earlier transactions of the interval.
+/// Confirms that all earlier transactions of the interval fit the base snapshot's tables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
     /// Where reading resumes after this mark.
@@ -153,6 +153,10 @@ pub struct Gap {
 }
 
 impl Gap {
+    /// The reason for a gap that DDL causes, or its beginning.
+    #[doc(hidden)]
+    pub const SCHEMA_CHANGED: &'static str = "the schema changed";
+
     /// A gap that the next snapshot ends.
     pub fn new(reason: impl Into<String>) -> Self {
         Self { reason: reason.into(), class: None, is_log_lost: false }
@@ -161,6 +165,19 @@ impl Gap {
     /// A gap after which the log can't be followed from the same position.
     pub fn log_lost(reason: impl Into<String>) -> Self {
         Self { is_log_lost: true, ..Self::new(reason) }
+    }
+
+    /// Names the transaction that can't be replayed. The gap must follow a mark that directly precedes that transaction.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn at(self, transaction: TransactionId) -> Self {
+        Self { reason: format!("at transaction {transaction}, {}", self.reason), ..self }
+    }
+
+    /// The transaction that [`Self::at`] has named.
+    #[doc(hidden)]
+    pub fn transaction(&self) -> Option<TransactionId> {
+        self.reason.strip_prefix("at transaction ")?.split_once(", ")?.0.parse().ok()
     }
 
     /// Names the affected class.

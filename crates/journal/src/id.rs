@@ -32,6 +32,12 @@ pub enum TransactionId {
     Binlog(Position),
 }
 
+impl TransactionId {
+    /// Stands for a change of the catalog whose transaction is not known. No server issues this id.
+    #[doc(hidden)]
+    pub const UNKNOWN: Self = Self::Xid(0);
+}
+
 impl fmt::Display for TransactionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

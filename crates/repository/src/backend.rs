@@ -12,6 +12,7 @@
 mod directory;
 mod image;
 mod inventory;
+mod segment_index;
 pub mod layout;
 pub mod object;
 pub(crate) mod prefetch;

@@ -16,6 +16,10 @@ pub const BREACH_ACTION: &str = "journal.breach";
 /// The audit action for a gap that is longer than the RPO, with the same object.
 pub const GAP_ACTION: &str = "journal.gap";
 
+/// The [`Progress::reason`] of a journal that has no gap, and wants a snapshot only for its definitions.
+#[doc(hidden)]
+pub const CATALOG_CHANGED: &str = "the catalog has changed since the last snapshot";
+
 /// The snapshots at which the intervals begin that some snapshots end.
 pub fn bases_of(ends: &Sequences) -> Sequences {
     let bases = ends.ranges().iter().map(|(first, last)| (first.saturating_sub(1), last.saturating_sub(1)));

@@ -139,6 +139,10 @@ impl<'a> Scrubber<'a> {
     pub(super) async fn scrub_forever(mut self, clock: &dyn Clock) {
         let (mut tried, mut retry_delay) = (clock.monotonic(), REPAIR_BACKOFF.0);
         loop {
+            if self.maintenance.server.take_journal_scrub_request() {
+                self.journal.is_due = true;
+                self.scrub_journals().await;
+            }
             if self.damaged_files() == 0 && !self.journal.is_pending() {
                 (tried, retry_delay) = (clock.monotonic(), REPAIR_BACKOFF.0);
             } else if clock.monotonic().since(tried) >= retry_delay {

@@ -8,7 +8,7 @@
 //! - Periodically, for one source after another, the depot checks the names and sizes of all files.
 //! - When the scrub finds damage, or while the coordinator has damage on record, the depot checks all names and sizes.
 //!   It also reads every byte of the damaged snapshots.
-//! - On the coordinator's request, the depot reads every byte.
+//! - On the coordinator's request, the depot reads every byte, also of the journal segments.
 //!
 //! The coordinator stores the results, so nothing here has to survive a restart.
 
@@ -217,6 +217,9 @@ impl Maintenance {
         assignments: &mut Option<Vec<Assignment>>,
     ) -> Result<bool, Refusal> {
         let (server, source) = (&self.server, order.source);
+        if order.state.request.is_some() {
+            server.request_journal_scrub();
+        }
         let Checked { snapshots, files } = server.check(&order, &Damage::default()).await?;
         if snapshots.is_empty() {
             return Ok(false);

@@ -12,6 +12,7 @@
 //!   the packs were deleted sooner, a later commit could rely on their receipts although the packs are gone.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -74,6 +75,7 @@ pub(super) struct Collections {
     progress: Mutex<BTreeMap<SourceId, Progress>>,
     pub(super) journals: JournalWriters,
     pub(super) handovers: Handovers,
+    pub(super) is_journal_scrub_due: AtomicBool,
 }
 
 #[derive(Default)]

@@ -7,8 +7,9 @@
 pub(super) mod handover;
 mod replication;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -58,6 +59,8 @@ struct JournalState {
     tip: Option<(u64, WallTime)>,
     /// The keyring revision that a journal connection last applied to the source's stored keyring.
     key_revision: u64,
+    /// The segments that the scrub has found corrupt.
+    corrupt: BTreeSet<SegmentName>,
 }
 
 /// The state of each source's journal. Each open connection holds a reference to its source's state.
@@ -83,6 +86,16 @@ impl JournalWriters {
 }
 
 impl Server {
+    /// Has the segments of all sources scrubbed now.
+    pub(super) fn request_journal_scrub(&self) {
+        self.collections.is_journal_scrub_due.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether that was requested since the last call.
+    pub(crate) fn take_journal_scrub_request(&self) -> bool {
+        self.collections.is_journal_scrub_due.swap(false, Ordering::Relaxed)
+    }
+
     /// Returns the newest journal position stored for each source since startup, for the heartbeat.
     pub(crate) fn journal_tips(&self) -> Vec<JournalTip> {
         let journals = locked(&self.collections.journals.0);
@@ -204,8 +217,11 @@ impl SegmentStore {
         Ok(frame)
     }
 
+    /// A corrupt segment is listed as empty, so the agent stops counting it, and sends it again.
     fn list(&self, after: SegmentName) -> Result<Vec<u8>, Refusal> {
-        let page = self.depot.backend().list_segments_after(self.source, after)?;
+        let mut page = self.depot.backend().list_segments_after(self.source, after)?;
+        let corrupt = locked(&self.state).corrupt.clone();
+        page.iter_mut().filter(|it| corrupt.contains(&it.name)).for_each(|it| it.bytes = 0);
         self.depot.backend().ensure_durable()?;
         let receipt = self.receipt(&page)?;
         Ok([SegmentFrame::Listed(page).to_bytes(), receipt].concat())
@@ -239,6 +255,7 @@ impl SegmentStore {
             backend.repair_segment(source, name, bytes)?;
         }
         let mut state = locked(&self.state);
+        state.corrupt.remove(&name);
         state.tip = state.tip.max(head.until.map(|until| (name.base_sequence, until)));
         if let Some(usage) = &mut state.usage {
             usage.segments += len;

@@ -50,6 +50,7 @@ pub(super) struct Recovery {
 }
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub(super) struct Shared {
     pub signals: Signals,
     pub is_running: bool,
@@ -59,6 +60,10 @@ pub(super) struct Shared {
     pub synced: u64,
     /// `Some` while the follower needs a snapshot. Holds the value of [`Signals::captures`] that the follower last saw.
     pub awaits_snapshot: Option<u64>,
+    /// Whether the journal continues, but the base snapshot's definitions are no longer the source's.
+    pub is_outdated: bool,
+    /// Whether a depot lacks a segment of the open interval that the spool can't supply.
+    pub is_damaged: bool,
     /// When the current gap in the journal began, and why.
     pub gap: Option<(WallTime, String)>,
     /// The follower's current failure. The text contains no class name and no address.

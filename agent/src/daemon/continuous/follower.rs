@@ -137,7 +137,8 @@ impl<'a> Session<'a> {
             return self.end(Gap::log_lost("the agent's directory was reset to an earlier state"));
         }
         let (control, interval) = (self.follower.control, self.state.interval.as_ref());
-        control.lock().gap = interval.and_then(|it| Some((it.reach(), it.gap.clone()?.0)));
+        let gap = interval.and_then(|it| Some((it.reach(), it.gap.clone()?.0)));
+        control.update(|shared| (shared.gap, shared.is_outdated) = (gap, false));
         match self.next_step(signals)? {
             Step::Begin(base) => {
                 let newest = base.sequence;
@@ -312,7 +313,9 @@ impl<'a> Session<'a> {
         if let Some(position) = saved.filter(|_| !signals.is_capturing && signals.captures == captures) {
             reader.acknowledge(position).attempt(|| READ_FAILED)?;
         }
-        let Some(Interval { base, segments, until, .. }) = &self.state.interval else { return Ok(()) };
+        let Some(Interval { base, segments, until, has_catalog_change, .. }) = &self.state.interval else {
+            return Ok(());
+        };
         // The mark of a lagging replica is older than its request.
         if let Some(outlet) = outlet.filter(|it| base.is_complete && it.snapshots.delivered() >= base.sequence) {
             control.lock().recovery.tip = until.map(|until| (base.sequence, *segments, until));
@@ -320,6 +323,8 @@ impl<'a> Session<'a> {
         }
         control.update(|shared| {
             (shared.answered, shared.synced) = (request.sync, request.sync);
+            shared.is_outdated = *has_catalog_change;
+            shared.awaits_snapshot = (*has_catalog_change || shared.is_damaged).then_some(captures);
             shared.failure =
                 (!base.is_complete).then(|| (Code::Incomplete, "the newest snapshot is incomplete".to_owned()));
         });

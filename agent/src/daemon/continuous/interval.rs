@@ -42,6 +42,12 @@ pub(super) struct Interval {
     /// copy. The next snapshot does not absorb it then, so that the depot keeps its segments.
     #[serde(default)]
     pub is_forked: bool,
+    /// Whether the catalog has changed since the base snapshot, in a way that opened no gap.
+    #[serde(default)]
+    pub has_catalog_change: bool,
+    /// Whether the last entry was a `Begin`.
+    #[serde(skip)]
+    is_at_begin: bool,
     /// The encoded `Start` entry, kept here until it is written to the first part of the journal.
     start: Vec<u8>,
     /// The last `Mark` entry, encoded, if nothing had changed since the mark before it. It is written to the journal
@@ -77,6 +83,8 @@ impl Interval {
             part_until: None,
             gap: None,
             is_forked: false,
+            has_catalog_change: false,
+            is_at_begin: false,
             start: Vec::new(),
             idle_mark: Vec::new(),
             has_unmarked_parts: false,
@@ -106,7 +114,9 @@ impl Interval {
         self.is_binlog |= matches!(entry, Entry::Begin(TransactionId::Binlog(_)));
         if let Entry::Commit(commit) = entry {
             self.buffered_commit = Some(commit.position);
+            self.has_catalog_change |= self.is_at_begin;
         }
+        self.is_at_begin = matches!(entry, Entry::Begin(_));
         let is_full = self.buffer.len() >= PART_BYTES_TARGET;
         self.has_unmarked_parts |= is_full;
         Ok(is_full.then(|| self.cut()))

@@ -70,7 +70,7 @@ impl Commits {
     /// Adds the next entry of the interval after the snapshot `base`.
     pub(super) fn add(&mut self, base: SnapshotId, entry: &Entry) {
         match entry {
-            Entry::Begin(id) => self.open = Some(*id),
+            Entry::Begin(id) => self.open = Some(*id).filter(|id| *id != TransactionId::UNKNOWN),
             Entry::Commit(commit) => {
                 self.lowest = Some(self.lowest.map_or(commit.position, |it| it.min(commit.position)));
                 let id = self.open.take().filter(|id| self.known.insert(*id));

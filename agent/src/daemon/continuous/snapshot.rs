@@ -12,7 +12,7 @@ use strongroom_backup::capture::scan::ScanMode;
 use strongroom_backup::snapshot::profile::{OmittedColumns, is_masking};
 use strongroom_backup::snapshot::recovery_set::corrected;
 use strongroom_backup::snapshot::replay::{Parts, data_time};
-use strongroom_connector::log::Bookmark;
+use strongroom_connector::log::{Bookmark, CATALOG_KEY};
 use strongroom_connector::source::Finding;
 use strongroom_connector::view_time;
 use strongroom_core::contract::BackupPolicy;
@@ -44,6 +44,7 @@ pub(in crate::daemon) struct SnapshotJournal<'a> {
     /// The log follower's saved state from before the backup opened its consistent view.
     before: State,
     closed: OnceCell<(Interval, Bookmark)>,
+    catalog: OnceCell<String>,
 }
 
 impl<'a> SnapshotJournal<'a> {
@@ -56,7 +57,7 @@ impl<'a> SnapshotJournal<'a> {
         let store = store_of(context, options);
         let (mut before, _) = store.as_ref().and_then(|store| store.load().ok()).unwrap_or_default();
         before.slot.take_if(|slot| slot.url != source.facts.url);
-        Self { control, cancel, store, before, closed: OnceCell::new() }
+        Self { control, cancel, store, before, closed: OnceCell::new(), catalog: OnceCell::new() }
     }
 
     pub(in crate::daemon) const fn needs_full_scan(&self) -> bool {
@@ -103,6 +104,10 @@ impl OpenJournal for SnapshotJournal<'_> {
         }))
     }
 
+    fn note_catalog(&self, catalog: String) {
+        self.catalog.get_or_init(|| catalog);
+    }
+
     fn offer(&self, snapshot: &Checkpoint, body: &ManifestBody, is_complete: bool) -> Option<IntervalReport> {
         let (store, previous) = (self.store.as_ref()?, self.closed.get().map(|(interval, _)| interval));
         let opened = view_time::of(&body.source_position).map(|it| corrected(it, &body.clock).hi);
@@ -121,12 +126,9 @@ impl OpenJournal for SnapshotJournal<'_> {
         };
         let captured = body.classes.iter().filter(|class| class.captured);
         let schemas = captured.filter_map(|it| Some((it.name.clone(), snapshot.classes.get(&it.name)?.schema.clone())));
-        let offer = Offer {
-            base,
-            position: body.source_position.clone(),
-            schemas: schemas.collect(),
-            omitted: OmittedColumns::of(body),
-        };
+        let mut position = body.source_position.clone();
+        position.extend(self.catalog.get().map(|catalog| (CATALOG_KEY.to_owned(), catalog.clone())));
+        let offer = Offer { base, position, schemas: schemas.collect(), omitted: OmittedColumns::of(body) };
         if let Err(failure) = store.save_offer(&offer) {
             // A warning is enough: without the saved `Offer`, the log follower reports a gap and requests another
             // snapshot.

@@ -17,7 +17,7 @@ use strongroom_host::residency::source_report;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_platform::clock::{MonotonicTime, pause};
 use strongroom_proto::common::v1::SourceReport;
-use strongroom_retention::journal::Progress;
+use strongroom_retention::journal::{CATALOG_CHANGED, Progress};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::control::{Control, Recovery, Shared, Stop};
@@ -213,6 +213,7 @@ impl Supervised {
         let lacks_depots =
             uploads.as_ref().is_some_and(|it| (1..usize::from(policy.copies)).contains(&it.depots.len()));
         let mut shared = self.control.lock();
+        shared.is_damaged = uploads.iter().flat_map(|it| &it.failure).any(|(code, _)| *code == Code::Damaged);
         let recovery = &mut shared.recovery;
         if let Some(uploads) = uploads.as_ref().filter(|_| !lacks_depots)
             && let Some(at) = uploads.confirmed_until().filter(|at| Some(*at) >= self.enabled)
@@ -223,8 +224,12 @@ impl Supervised {
             recovery.breaches.observe(confirmed, now, policy.rpo_s);
         }
         let failure = uploads.and_then(|it| it.failure).map(|(code, why)| {
-            let is_quota = why.contains(QUOTA_REACHED);
-            (code, if is_quota { QUOTA_REACHED } else { "the agent can't upload the journal to a depot" })
+            let what = match code {
+                _ if why.contains(QUOTA_REACHED) => QUOTA_REACHED,
+                Code::Damaged => "a depot lacks an intact copy of a journal segment",
+                _ => "the agent can't upload the journal to a depot",
+            };
+            (code, what)
         });
         let shortage = lacks_depots.then_some((Code::NotProtected, "fewer depots are up than the policy requires"));
         Some(progress(&shared, failure.or(shortage), now))
@@ -235,6 +240,7 @@ fn progress(shared: &Shared, upload_failure: Option<(Code, &str)>, now: WallTime
     let upload_failure = upload_failure.map(|(code, what)| (code, what.to_owned()));
     let (code, failure) = shared.failure.clone().or(upload_failure).unzip();
     let (gap_since, gap) = shared.gap.clone().unzip();
+    let gap = gap.or_else(|| (shared.is_outdated && failure.is_none()).then(|| CATALOG_CHANGED.to_owned()));
     Progress {
         confirmed_age_ms: shared.recovery.confirmed.map(|at| now.0.abs_diff(at.0) / 1_000),
         unbroken_since: shared.recovery.tip.map_or(0, |(base, ..)| base),

@@ -45,6 +45,24 @@ fn slow_depots_complete_each_other_and_the_agent_refills_them() {
 }
 
 #[test]
+fn slow_a_corrupt_segment_is_repaired_from_the_other_depot() {
+    for database in Database::postgres("a_corrupt_segment_is_repaired_from_the_other_depot", SCRIPT) {
+        let mut it = Continuous::cluster(database);
+        it.database.commit("INSERT INTO device VALUES (1)");
+        it.sync();
+        it.site.as_mut().unwrap().kill("a1");
+        let file = segments(&it.site.as_ref().unwrap().depot_of("d1", "cmdb")).remove(0);
+        let intact = std::fs::read(&file).unwrap();
+        let mut corrupt = intact.clone();
+        corrupt[intact.len() / 2] ^= 1;
+        std::fs::write(&file, corrupt).unwrap();
+        assert!(it.run("verify").ended_with(26).out.contains("journal segment"));
+        wait_for(&it.place, "the repair", || std::fs::read(&file).is_ok_and(|now| now == intact));
+        it.run("verify").done();
+    }
+}
+
+#[test]
 fn slow_an_absorbed_interval_outlives_its_segments_and_erasure_leaves_none() {
     for database in Database::postgres("an_absorbed_interval_outlives_its_segments_and_erasure_leaves_none", SCRIPT) {
         let mut it = Continuous::up(database);
@@ -61,8 +79,14 @@ fn slow_an_absorbed_interval_outlives_its_segments_and_erasure_leaves_none() {
 
         it.run("gc --yes").done();
         assert!(absorbed.iter().all(|file| file.exists()), "deleted within the trash period");
+        let hold = |what: &str| it.json(&format!("hold add {what} --reason case"))["hold"].as_str().unwrap().to_owned();
+        let (covering, later) = (hold("cmdb@latest~1"), hold("cmdb@latest"));
+        it.run("gc --trash-period 0s --yes").done();
+        assert!(absorbed.iter().all(|file| file.exists()), "deleted under a hold");
+        it.run(&format!("hold release {covering} --reason closed --yes")).done();
         it.run("gc --trash-period 0s --yes").done();
         assert!(!absorbed.iter().any(|file| file.exists()));
+        it.run(&format!("hold release {later} --reason closed --yes")).done();
         assert!(!segments(&it.place.room().join("depot")).is_empty(), "the open interval was deleted");
         it.run("verify --read-data").done();
         it.run("bundle create cmdb --all-snapshots --output tape").done();

@@ -125,6 +125,28 @@ fn slow_a_lost_segment_ends_the_journal_and_the_nearest_point_is_restored() {
     }
 }
 
+#[test]
+fn a_postgres_point_accepts_inserts_and_survives_damage_to_the_next_snapshot() {
+    let script =
+        "CREATE TABLE device (id serial PRIMARY KEY, name text); INSERT INTO device (name) VALUES ('a'), ('b')";
+    for database in Database::postgres("a_postgres_point_accepts_inserts_and_survives_damage", script) {
+        let it = Continuous::up(database);
+        it.database.commit("INSERT INTO device (name) VALUES ('c')");
+        let reset = it.database.commit("DELETE FROM device; SELECT setval('device_id_seq', 1)");
+        it.sync();
+        let packs = || {
+            files_below(&it.place.room().join("depot")).into_iter().filter(|it| it.extension() == Some("pack".as_ref()))
+        };
+        let intact: Vec<_> = packs().collect();
+        it.run("backup cmdb");
+        packs().filter(|pack| !intact.contains(pack)).try_for_each(std::fs::remove_file).unwrap();
+
+        assert_eq!(restored(&it, &format!("restore cmdb --before {reset}"), "back", &[]), "abc");
+        it.database.query("back", "INSERT INTO device (name) VALUES ('d')");
+        assert_eq!(names(&it, "back"), "abcd");
+    }
+}
+
 mod slow {
     use super::*;
 

@@ -73,6 +73,28 @@ fn find_and_revert(it: &Continuous) {
     }
 }
 
+/// The deletion cascades into a table without a key, which has equal rows.
+fn revert_keyless_cascade(it: &Continuous) {
+    let bad = it.database.commit("DELETE FROM rack WHERE id = 1");
+    it.sync();
+    it.run(&format!("revert cmdb --transaction {bad} --yes --to {}", it.database.url("cmdb"))).done();
+    let notes = it.database.query("cmdb", "SELECT rack_id, note FROM remark ORDER BY 1");
+    assert_eq!(notes.lines().collect::<Vec<_>>(), ["1|x", "1|x", "2|y"]);
+}
+
+#[test]
+fn slow_a_cascade_into_a_table_without_a_key_is_reverted_on_postgres_and_mysql() {
+    const TEST: &str = "a_cascade_into_a_table_without_a_key_is_reverted_on_postgres_and_mysql";
+    let script = format!(
+        "{SCRIPT} CREATE TABLE remark (rack_id int, note varchar(9), FOREIGN KEY (rack_id) REFERENCES rack (id) ON DELETE CASCADE);
+        INSERT INTO remark VALUES (1, 'x'), (1, 'x'), (2, 'y');"
+    );
+    let with_identity = format!("{script} ALTER TABLE remark REPLICA IDENTITY FULL");
+    for database in Database::postgres(TEST, &with_identity).chain(Database::mysql(TEST, &script)) {
+        revert_keyless_cascade(&Continuous::up(database));
+    }
+}
+
 #[test]
 fn a_postgres_transaction_is_found_and_reverted_in_a_cluster() {
     for database in Database::postgres("a_postgres_transaction_is_found_and_reverted_in_a_cluster", SCRIPT) {

@@ -90,6 +90,19 @@ pub(crate) fn check(sql: &[u8], default: &[u8], database: &str) -> Result<Effect
     Ok(Effect::Standalone)
 }
 
+/// Whether a statement is DDL, which changes only the objects that it names.
+pub(crate) fn is_ddl(sql: &[u8]) -> bool {
+    let head = tokens(sql.get(..HEAD_BYTES).unwrap_or(sql));
+    DDL.iter().any(|verb| starts_with(&head, verb))
+}
+
+/// Whether a statement may have changed the grants on `database`.
+pub(crate) fn changes_grants(sql: &[u8], default: &[u8], database: &str) -> bool {
+    let head = tokens(sql.get(..HEAD_BYTES).unwrap_or(sql));
+    (starts_with(&head, "GRANT") || starts_with(&head, "REVOKE"))
+        && (qualifies(sql, database) || default.eq_ignore_ascii_case(database.as_bytes()))
+}
+
 /// Whether a statement writes constants to one table `mysql.rds_*`, and can't do anything else.
 fn is_rds_housekeeping(sql: &[u8], head: &[Token<'_>]) -> bool {
     // RDS for MariaDB limits the run time of these statements.
@@ -112,7 +125,7 @@ fn is_rds_housekeeping(sql: &[u8], head: &[Token<'_>]) -> bool {
         && !mentions(sql, "SELECT")
 }
 
-fn starts_with(tokens: &[Token<'_>], words: &str) -> bool {
+pub(crate) fn starts_with(tokens: &[Token<'_>], words: &str) -> bool {
     words.split(' ').enumerate().all(|(at, word)| tokens.get(at).is_some_and(|token| token.is(word)))
 }
 
@@ -132,7 +145,7 @@ fn mentions(sql: &[u8], word: &str) -> bool {
     after_each(sql, word).next().is_some()
 }
 
-fn is_keyword(token: &Token<'_>, word: &str) -> bool {
+pub(crate) fn is_keyword(token: &Token<'_>, word: &str) -> bool {
     token.kind == TokenKind::Word && token.text().trim_start_matches(char::is_numeric).eq_ignore_ascii_case(word)
 }
 
@@ -143,7 +156,7 @@ fn qualifies(sql: &[u8], database: &str) -> bool {
 }
 
 /// Whether this may be `CREATE TABLE … SELECT`, whose query can call a function that writes.
-fn has_query(sql: &[u8]) -> bool {
+pub(crate) fn has_query(sql: &[u8]) -> bool {
     // With these, the extent of quotes depends on the session.
     if std::str::from_utf8(sql).ok().is_none_or(|text| text.contains("\\'") || text.contains("\\\"")) {
         return mentions(sql, "SELECT") || mentions(sql, "VALUES");

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use strongroom_connector::log::CATALOG_KEY;
 use strongroom_connector::server_clock::ServerClock;
 use strongroom_connector::view_time;
 use strongroom_core::time::WallTime;
 
+use super::catalog::Catalog;
 use crate::binlog::Position;
 use crate::failure::Failure;
 use crate::place::identity::Identity;
@@ -31,13 +33,14 @@ impl Base {
     pub(crate) fn record(
         session: &mut Session,
         identity: &Identity,
-        table_checksum: u32,
+        catalog: &Catalog,
         position: &mut BTreeMap<String, String>,
     ) -> Result<(), Failure> {
         position.extend(identity.to_position());
         position
             .extend(Position::end(session)?.map(|end| (LOCKED_AT.to_owned(), format!("{}:{}", end.file, end.offset))));
-        position.insert(TABLE_CHECKSUM.to_owned(), table_checksum.to_string());
+        position.insert(TABLE_CHECKSUM.to_owned(), catalog.table_checksum().to_string());
+        position.extend(serde_json::to_string(catalog).ok().map(|text| (CATALOG_KEY.to_owned(), text)));
         Ok(())
     }
 

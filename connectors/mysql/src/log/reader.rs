@@ -23,6 +23,8 @@ pub(super) struct Start {
     pub(super) base: Base,
     pub(super) sample: Sample,
     pub(super) trail: Trail,
+    /// Whether the present tables differ from the base snapshot's in more than harmless ways.
+    pub(super) expects_ddl: bool,
 }
 
 /// The [`LogReader`] for MySQL and MariaDB.
@@ -33,6 +35,8 @@ pub(super) struct BinlogReader {
     times: CommitTimes,
     trail: Trail,
     is_mark_requested: bool,
+    /// See [`Start::expects_ddl`]. If the backlog has no such DDL, it was not logged.
+    expects_ddl: bool,
     /// See [`Base::locked_at`].
     locked_at: Position,
     /// [`Reader::bytes`] at the last position between two transactions.
@@ -43,7 +47,7 @@ pub(super) struct BinlogReader {
 
 impl BinlogReader {
     pub(super) fn new(log: Reader, probe: Probe, transactions: Transactions, start: Start) -> Self {
-        let Start { base, sample, trail } = start;
+        let Start { base, sample, trail, expects_ddl } = start;
         Self {
             log,
             probe,
@@ -51,6 +55,7 @@ impl BinlogReader {
             times: CommitTimes::new(sample, base.view_requested, base.time),
             trail,
             is_mark_requested: false,
+            expects_ddl,
             locked_at: base.locked_at,
             boundary_bytes: 0,
             stalled: Duration::ZERO,
@@ -63,6 +68,9 @@ impl BinlogReader {
 
     fn pending(&mut self) -> Option<Entry> {
         if self.transactions.entries.is_empty() && self.is_mark_requested && !self.is_behind() {
+            if self.expects_ddl {
+                return Some(Entry::Gap(Gap::new(Gap::SCHEMA_CHANGED)));
+            }
             self.mark(self.times.sample.complete);
         }
         let entry = self.transactions.entries.pop_front();
@@ -109,6 +117,11 @@ impl BinlogReader {
     fn interpret(&mut self, event: &Event) -> Result<(), Gap> {
         let is_first = self.transactions.open.is_none();
         self.log.interpret(event, |event| self.transactions.add(event)).map_err(|gap| Gap::new(gap.0))?.transpose()?;
+        for probe in self.transactions.take_probes() {
+            if !self.probe.connection.session.rows(&probe).is_ok_and(|rows| rows.is_empty()) {
+                return Err(Gap::new(format!("{}: a new partition has rows", Gap::SCHEMA_CHANGED)));
+            }
+        }
         let (_, start) = self.transactions.boundary.file_and_offset();
         if u32::try_from(u64::from(start) + self.log.bytes - self.boundary_bytes).is_err() {
             return Err(Gap::new("a binlog file has grown beyond 4 GiB, where the protocol has no positions"));
@@ -126,11 +139,14 @@ impl BinlogReader {
 
     /// Ends the interval at a transaction that can't be journalled. Those before it remain recovery points.
     fn interrupt(&mut self, gap: Gap) {
-        if self.transactions.open.is_some() && self.transactions.boundary >= self.locked_at {
+        let id = TransactionId::Binlog(self.transactions.boundary);
+        let gap = if self.transactions.open.is_some() && self.transactions.boundary >= self.locked_at {
             self.mark(self.times.before_open());
-        }
-        let reason = format!("at {}, {}", TransactionId::Binlog(self.transactions.boundary), gap.reason);
-        self.transactions.entries.push_back(Entry::Gap(Gap { reason, ..gap }));
+            gap.at(id)
+        } else {
+            Gap { reason: format!("at {id}, {}", gap.reason), ..gap }
+        };
+        self.transactions.entries.push_back(Entry::Gap(gap));
     }
 
     fn lose(&mut self, cause: binlog::Gap) {

@@ -5,55 +5,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use mysql_async::binlog::RowsEventFlags;
 use mysql_async::binlog::events::RowsEventData;
 use strongroom_connector::source::{Finding, SourceError};
-use strongroom_core::profile::ClassFacts;
 use strongroom_core::record::ClassSchema;
 use strongroom_journal::{Change, Coverage, Gap, Operation};
 
+use super::catalog::Catalog;
 use super::foreign_keys::{Actions, Write};
 use super::records::{self, Buffers, ClassDecoder};
 use crate::binlog::cascades::{self, Cascade, Writes};
 use crate::binlog::encoding::Encoding;
 use crate::binlog::images::{Cell, PARTIAL_JSON, RowChange, RowFormat, TableMap};
 use crate::binlog::state::LogState;
-use crate::catalog::{self, Table, TableKind};
-use crate::definitions::{self, Definitions, table_parts};
-use crate::failure::Failure;
+use crate::catalog::{Table, TableKind};
+use crate::definitions::table_parts;
+use crate::quote;
 use crate::session::Session;
-use crate::staged::is_staged;
-use crate::{classes, quote};
 
 const OTHER_COLUMNS: &str = "the binlog has rows that do not match their table's definition";
 const UNREPLAYABLE: &str = "a foreign key action may have changed rows, and can't be replayed";
-
-/// The current tables of a database, read as a snapshot reads them.
-pub(super) struct Catalog {
-    tables: Vec<Table>,
-    pub(super) definitions: Definitions,
-}
-
-impl Catalog {
-    pub(super) fn read(session: &mut Session, database: &str) -> Result<Self, Failure> {
-        session.select(database)?;
-        let mut tables = catalog::describe(session, database)?;
-        tables.retain(|table| table.kind != TableKind::View && !is_staged(&table.name));
-        catalog::probe(session, &mut tables)?;
-        let (definitions, _) = definitions::read(session, &tables, |name| tables.iter().any(|it| it.name == name))?;
-        Ok(Self { tables, definitions })
-    }
-
-    /// A schema for each table with rows, by class.
-    pub(super) fn schemas(&self) -> BTreeMap<String, ClassSchema> {
-        let schemas = self.tables.iter().filter(|table| table.has_rows()).map(|table| classes::schema(table, None));
-        schemas.map(|schema| (schema.name.clone(), schema)).collect()
-    }
-
-    /// The classes of a table: its own, and that of its history.
-    fn classes(&self, table: &Table) -> Vec<String> {
-        let versions = format!("{}{}", table.name, ClassFacts::VERSIONS_SUFFIX);
-        let has_versions = table.kind == TableKind::Versioned && self.tables.iter().all(|it| it.name != versions);
-        [&table.name].into_iter().chain(has_versions.then_some(&versions)).map(|name| quote::class_of(name)).collect()
-    }
-}
 
 /// The followed tables of a database.
 pub(super) struct Tables {
@@ -63,6 +31,12 @@ pub(super) struct Tables {
     state: LogState,
     /// By [`LogState::fold`] of their names.
     followed: BTreeMap<String, Followed>,
+    /// All tables of the base snapshot, in the same form.
+    known: BTreeSet<String>,
+    /// The names of their unique keys, in lower case.
+    pub(super) unique_keys: BTreeSet<String>,
+    /// The partitions that tables have gained since, by the same key as `followed`.
+    new_partitions: BTreeMap<String, Vec<String>>,
     /// The counters when following began.
     counters: BTreeMap<String, String>,
     buffers: Buffers,
@@ -75,7 +49,7 @@ impl Tables {
         catalog: &Catalog,
         schemas: &BTreeMap<String, ClassSchema>,
     ) -> Result<Self, SourceError> {
-        let Catalog { tables, definitions } = catalog;
+        let Catalog { tables, definitions, counters } = catalog;
         let statements = definitions.tables();
         let sql = |table: &Table| statements.get(table.name.as_str()).copied().unwrap_or_default();
         let cascades: Vec<Cascade> = tables.iter().flat_map(|it| cascades::into_table(it, sql(it), tables)).collect();
@@ -117,7 +91,10 @@ impl Tables {
             findings,
             state: state.clone(),
             followed,
-            counters: definitions.counters.clone(),
+            known: tables.iter().map(|table| state.fold(&table.name).into_owned()).collect(),
+            unique_keys: tables.iter().flat_map(|it| &it.unique_keys).map(|key| key.name.to_lowercase()).collect(),
+            new_partitions: BTreeMap::new(),
+            counters: counters.clone(),
             buffers: Buffers::default(),
         })
     }
@@ -125,11 +102,28 @@ impl Tables {
     /// The changes in a row event.
     pub(super) fn changes(&mut self, map: &TableMap, rows: &RowsEventData<'_>) -> Result<Vec<Change>, Gap> {
         let is_own = *self.state.fold(&map.database) == *self.database;
-        let Some(table) = self.followed.get_mut(&*self.state.fold(&map.name)).filter(|_| is_own) else {
-            return Ok(Vec::new());
-        };
+        let name = self.state.fold(&map.name);
+        if is_own && !self.known.contains(&*name) {
+            return Err(Gap::new(format!("{}: a new table has rows", Gap::SCHEMA_CHANGED)));
+        }
+        let Some(table) = self.followed.get_mut(&*name).filter(|_| is_own) else { return Ok(Vec::new()) };
         let changes = table.changes(map, rows, &mut self.buffers);
         changes.map_err(|reason| Gap::new(reason).in_class(quote::class_of(&table.name)))
+    }
+
+    pub(super) fn add_partitions(&mut self, table: &str, partitions: Vec<String>) {
+        self.new_partitions.entry(self.state.fold(table).into_owned()).or_default().extend(partitions);
+    }
+
+    /// The query for a row in a table's new partitions, which the base snapshot's definition would refuse.
+    pub(super) fn partition_probe(&self, map: &TableMap) -> Option<String> {
+        let partitions = self.new_partitions.get(&*self.state.fold(&map.name))?;
+        let list = partitions.iter().map(|it| quote::name(it)).collect::<Vec<_>>().join(", ");
+        Some(format!(
+            "SELECT 1 FROM {}.{} PARTITION ({list}) LIMIT 1",
+            quote::name(&map.database),
+            quote::name(&map.name)
+        ))
     }
 
     /// The blob `sequences`. It is derived from the rows, so that a mark opens no table and survives a dropped one.

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 use std::time::Duration;
 
@@ -83,16 +84,24 @@ fn parse_version(text: &str) -> Option<i32> {
     digits.parse().ok()
 }
 
-/// Runs `pg_dump` for both sections in parallel, and `meanwhile` on this thread. A section that finds no free connection
-/// is repeated when the other has ended.
+/// Runs `pg_dump` for both sections in parallel, and `meanwhile` on this thread, with a channel that is closed once both
+/// have ended. A section that finds no free connection is repeated when the other has ended.
 pub(crate) fn run<T>(
     request: &DumpRequest<'_>,
-    meanwhile: impl FnOnce() -> T,
+    meanwhile: impl FnOnce(&Receiver<()>) -> T,
 ) -> (T, Result<Vec<NativeBlob>, SourceError>) {
     let (result, outputs) = thread::scope(|scope| {
-        let running = SECTIONS.map(|(section, _)| scope.spawn(move || dump_section(request, section)));
+        let (sender, ended) = sync_channel(0);
+        let running = SECTIONS.map(|(section, _)| {
+            let sender = sender.clone();
+            scope.spawn(move || {
+                let _running = sender;
+                dump_section(request, section)
+            })
+        });
+        drop(sender);
         let died = |_| Err(SourceError::engine(Code::Internal, "pg_dump", "its thread panicked"));
-        (meanwhile(), running.map(|thread| thread.join().unwrap_or_else(died)))
+        (meanwhile(&ended), running.map(|thread| thread.join().unwrap_or_else(died)))
     });
     let blobs = SECTIONS.into_iter().zip(outputs).map(|((section, role), mut output)| {
         for _ in 0..SLOT_ATTEMPTS {

@@ -13,7 +13,7 @@ use crate::session::Session;
 const SEQUENCES_AT_ONCE: usize = 200;
 
 /// Of the sequences of extensions, those that they declare as data.
-const SEQUENCES: &str = "SELECT n.nspname, c.relname FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+const SEQUENCES: &str = "SELECT n.nspname, c.relname, c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
     WHERE c.relkind = 'S' AND c.relpersistence <> 't' AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
         AND NOT (c.relpersistence = 'u' AND pg_is_in_recovery())
         AND (NOT EXISTS (SELECT FROM pg_depend x WHERE x.classid = 'pg_class'::regclass AND x.objid = c.oid AND x.deptype = 'e')
@@ -85,27 +85,36 @@ const MATERIALISED_VIEWS: &str = "SELECT coalesce(jsonb_agg(jsonb_build_object('
 
 /// The state of every sequence. It is no part of a snapshot: what is read is never behind the rows.
 pub(super) fn sequences(leader: &mut Session) -> Result<Vec<SequenceState>, SourceError> {
-    let mut names: Vec<(String, String)> = Vec::new();
-    for row in leader.rows(SEQUENCES, &[])? {
-        names.push((leader.cell(&row, 0)?, leader.cell(&row, 1)?));
+    let mut states: Vec<SequenceState> = list_sequences(leader)?.into_iter().map(|(_, state)| state).collect();
+    let mut named: Vec<_> = states.iter_mut().map(|state| (qualified(&state.schema, &state.name), state)).collect();
+    sequence_states(leader, &mut named)?;
+    Ok(states)
+}
+
+/// The OID of each sequence, and its name in a state that [`sequence_states`] completes.
+pub(crate) fn list_sequences(session: &mut Session) -> Result<Vec<(u32, SequenceState)>, SourceError> {
+    let mut sequences = Vec::new();
+    for row in session.rows(SEQUENCES, &[])? {
+        let (schema, name) = (session.cell(&row, 0)?, session.cell(&row, 1)?);
+        sequences.push((session.cell(&row, 2)?, SequenceState { schema, name, last_value: 1, is_called: false }));
     }
-    let mut states = Vec::new();
-    for some in names.chunks(SEQUENCES_AT_ONCE) {
-        let reads: Vec<String> = (0..)
-            .zip(some)
-            .map(|(at, (schema, name))| format!("SELECT {at}, last_value, is_called FROM {}", qualified(schema, name)))
-            .collect();
-        let rows = leader.rows(&format!("{} ORDER BY 1", reads.join(" UNION ALL ")), &[])?;
-        for (row, (schema, name)) in rows.iter().zip(some) {
-            states.push(SequenceState {
-                schema: schema.clone(),
-                name: name.clone(),
-                last_value: leader.cell(row, 1)?,
-                is_called: leader.cell(row, 2)?,
-            });
+    Ok(sequences)
+}
+
+/// Reads the values of sequences, each of which is given with its quoted name.
+pub(crate) fn sequence_states(
+    session: &mut Session,
+    sequences: &mut [(String, &mut SequenceState)],
+) -> Result<(), SourceError> {
+    for some in sequences.chunks_mut(SEQUENCES_AT_ONCE) {
+        let read = |(at, (name, _)): (usize, &(String, _))| format!("SELECT {at}, last_value, is_called FROM {name}");
+        let reads: Vec<String> = some.iter().enumerate().map(read).collect();
+        let rows = session.rows(&format!("{} ORDER BY 1", reads.join(" UNION ALL ")), &[])?;
+        for (row, (_, state)) in rows.iter().zip(some) {
+            (state.last_value, state.is_called) = (session.cell(row, 1)?, session.cell(row, 2)?);
         }
     }
-    Ok(states)
+    Ok(())
 }
 
 pub(super) fn roles(leader: &mut Session) -> Result<Vec<Role>, SourceError> {

@@ -1,17 +1,20 @@
-//! The reader's ordinary connection: confirms streamed transactions against the catalog, and samples the sequences.
+//! The reader's ordinary connection: compares the catalog with the base snapshot's, and takes the time for marks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_connector::source::SourceError;
 use strongroom_connector::view_time;
 use strongroom_core::error::Code;
+use strongroom_core::record::ClassSchema;
 use strongroom_core::time::WallTime;
 use strongroom_journal::{Gap, Mark, Position, TransactionId, Visibility};
-use tokio_postgres::types::{PgLsn, Type};
+use tokio_postgres::types::PgLsn;
 
+use super::shape::{self, Shape};
+use super::suspicion::{Comparison, Kind, Suspicion};
 use super::{Stop, readiness, stamp};
-use crate::blobs;
 use crate::endpoint::Endpoint;
+use crate::names::{parse_class_name, qualified};
 use crate::open::BEGIN;
 use crate::session::Session;
 
@@ -31,40 +34,41 @@ const EXCLUSIVE_USE: &str = "SELECT datname FROM pg_locks l JOIN pg_database d O
 
 const VIEW: &str = "SELECT s::text, pg_snapshot_xmax(s)::text::int8 FROM pg_current_snapshot() AS s";
 
-const TABLE_VERSIONS: &str = "SELECT xmin::text::oid, oid FROM pg_class WHERE oid = ANY ($1)";
+const ANALYSED: &str = "SELECT (extract(epoch FROM time) * 1000000)::int8
+    FROM pg_stat_all_tables, unnest(ARRAY[last_analyze, last_autoanalyze]) AS time WHERE time IS NOT NULL";
+
+/// How many rows of a table are searched for one that is older than its file.
+const ROWS_PROBED: u32 = 1000;
+
+/// The catalog as far as it is known to fit the base snapshot.
+#[derive(Clone)]
+pub(super) struct Accepted {
+    pub(super) view: Visibility,
+    pub(super) stamp: String,
+    pub(super) shape: Shape,
+}
 
 /// Checks that nothing happened to the followed tables that the stream does not show.
 pub(super) struct Monitor {
     pub(super) session: Session,
-    slot: String,
+    pub(super) slot: String,
+    schemas: BTreeMap<String, ClassSchema>,
+    accepted: Accepted,
+    /// A recent transaction id.
+    near: u64,
+}
+
+/// One look at the catalog.
+pub(super) struct Look {
+    pub(super) view: Visibility,
+    /// Whether the stamp differs from the accepted one.
+    pub(super) is_changed: bool,
+    /// If so, the writers of the catalog's new rows.
+    pub(super) writers: BTreeSet<u64>,
+    pub(super) suspicions: Vec<Suspicion>,
     stamp: String,
-    /// The followed tables by OID.
-    classes: BTreeMap<u32, String>,
-    /// The last view in which the catalog had the base snapshot's stamp.
-    view: View,
-    /// The followed tables, by the transaction that had last written their `pg_class` row in that view.
-    altered: BTreeMap<u64, Vec<u32>>,
-    /// The streamed transactions that this view does not contain, with the tables that each truncated.
-    unconfirmed: Vec<(u64, BTreeSet<u32>)>,
-}
-
-#[derive(PartialEq, Eq)]
-struct View {
-    visibility: Visibility,
-    xmax: u64,
-}
-
-impl View {
-    fn read(session: &mut Session) -> Result<Self, Stop> {
-        let row = session.one(VIEW, &[])?;
-        let visibility = Visibility::of_xids(session.cell(&row, 0)?);
-        let visibility = visibility.ok_or_else(|| Gap::new("the server's snapshot has an unknown format"))?;
-        Ok(Self { visibility, xmax: session.cell::<i64>(&row, 1)?.cast_unsigned() })
-    }
-
-    fn contains(&self, xid: u64) -> bool {
-        self.visibility.contains(TransactionId::Xid(xid))
-    }
+    /// It is read only if something has changed.
+    pub(super) shape: Option<Shape>,
 }
 
 /// Returns a gap that gives up the slot, if a setting makes it a risk to the server.
@@ -75,38 +79,21 @@ pub(super) fn check_settings(session: &mut Session, endpoint: &Endpoint, slot: &
 }
 
 impl Monitor {
-    /// Takes over a session whose open transaction sees the catalog with `stamp`, and ends that transaction.
     pub(super) fn new(
         mut session: Session,
         slot: String,
-        stamp: String,
-        classes: BTreeMap<u32, String>,
+        schemas: BTreeMap<String, ClassSchema>,
+        accepted: Accepted,
     ) -> Result<Self, Stop> {
-        let view = View::read(&mut session)?;
-        let mut monitor =
-            Self { session, slot, stamp, classes, view, altered: BTreeMap::new(), unconfirmed: Vec::new() };
-        monitor.read_table_versions()?;
-        monitor.session.batch(&format!("COMMIT; {SETTINGS}"))?;
+        session.batch(SETTINGS)?;
+        let mut monitor = Self { session, slot, schemas, accepted, near: 0 };
+        monitor.read_view()?;
         Ok(monitor)
     }
 
     /// The 64-bit form of a streamed transaction id.
     pub(super) const fn widen(&self, xid: u32) -> u64 {
-        widen(xid, self.view.xmax)
-    }
-
-    /// Notes a streamed transaction.
-    ///
-    /// A change to a table's `pg_class` row, other than by `TRUNCATE`, is a gap even if the stamp is the same
-    /// afterwards: the table may have been unlogged for a while.
-    pub(super) fn committed(&mut self, xid: u64, truncated: BTreeSet<u32>) -> Result<(), Gap> {
-        if !self.view.contains(xid) {
-            self.unconfirmed.push((xid, truncated));
-            return Ok(());
-        }
-        let altered = self.altered.get(&xid).into_iter().flatten().find(|oid| !truncated.contains(oid));
-        let class = altered.and_then(|oid| self.classes.get(oid));
-        class.map_or(Ok(()), |class| Err(Gap::new("a table was rewritten or altered").in_class(class)))
+        widen(xid, self.near)
     }
 
     /// A mark for the present, without sequences. It is valid once the stream has passed its position.
@@ -133,46 +120,69 @@ impl Monitor {
         check_settings(&mut self.session, endpoint, &self.slot)
     }
 
-    /// Confirms all streamed transactions, and returns the blob `sequences`. `None` means that the caller must try
-    /// again: a commit is not visible yet, as it waits for a synchronous standby, or a sequence is locked.
-    pub(super) fn sample(&mut self) -> Result<Option<Vec<u8>>, Stop> {
+    /// The blob `sequences`.
+    pub(super) fn sequences(&mut self) -> Result<Option<Vec<u8>>, SourceError> {
+        self.accepted.shape.sequences.sample(&mut self.session)
+    }
+
+    /// When each table was last analysed.
+    pub(super) fn analysed(&mut self) -> Result<Vec<WallTime>, SourceError> {
+        self.session.rows(ANALYSED, &[])?.iter().map(|row| self.session.cell(row, 0).map(WallTime)).collect()
+    }
+
+    /// Looks at the catalog in a view that contains a streamed transaction. `None` if that is not visible yet, as while it
+    /// waits for a synchronous standby.
+    pub(super) fn look(&mut self, xid: u64) -> Result<Option<Look>, Stop> {
         self.session.batch(BEGIN)?;
-        let sequences = match self.sample_in_transaction() {
-            Err(Stop::Failed(error)) if error.code() == Code::SourceLocked => None,
-            sampled => sampled?,
-        };
+        let view = self.read_view()?;
+        let look = view.contains(TransactionId::Xid(xid)).then(|| self.compare(view)).transpose()?;
         // `ROLLBACK` would count in the database's statistics of failed transactions.
         self.session.batch("COMMIT")?;
-        Ok(sequences)
+        let Some(mut look) = look else { return Ok(None) };
+        look.suspicions.retain(|it| !matches!(it.kind, Kind::NewFile(_)) || !self.has_older_rows(it));
+        Ok(Some(look))
     }
 
-    fn sample_in_transaction(&mut self) -> Result<Option<Vec<u8>>, Stop> {
-        let view = View::read(&mut self.session)?;
-        if !self.unconfirmed.iter().all(|(xid, _)| view.contains(*xid)) {
-            return Ok(None);
+    /// Notes that a look has shown nothing that ends the interval.
+    pub(super) fn accept(&mut self, look: &Look) {
+        self.accepted.view.clone_from(&look.view);
+        self.accepted.stamp.clone_from(&look.stamp);
+        if let Some(shape) = &look.shape {
+            self.accepted.shape.accept(shape);
         }
-        if view != self.view {
-            if stamp::read(&mut self.session)? != self.stamp {
-                return Err(Gap::new(stamp::SCHEMA_CHANGED).into());
-            }
-            self.read_table_versions()?;
-            self.view = view;
-            for (xid, truncated) in std::mem::take(&mut self.unconfirmed) {
-                self.committed(xid, truncated)?;
-            }
-        }
-        Ok(Some(blobs::sequences(&mut self.session)?.content))
     }
 
-    fn read_table_versions(&mut self) -> Result<(), SourceError> {
-        let oids: Vec<u32> = self.classes.keys().copied().collect();
-        let rows = self.session.rows(TABLE_VERSIONS, &[(&oids, Type::OID_ARRAY)])?;
-        self.altered.clear();
-        for row in rows {
-            let xid = self.widen(self.session.cell(&row, 0)?);
-            self.altered.entry(xid).or_default().push(self.session.cell(&row, 1)?);
-        }
-        Ok(())
+    fn read_view(&mut self) -> Result<Visibility, Stop> {
+        let row = self.session.one(VIEW, &[])?;
+        self.near = self.session.cell::<i64>(&row, 1)?.cast_unsigned();
+        let view = Visibility::of_xids(self.session.cell(&row, 0)?);
+        Ok(view.ok_or_else(|| Gap::new("the server's snapshot has an unknown format"))?)
+    }
+
+    fn compare(&mut self, view: Visibility) -> Result<Look, SourceError> {
+        let stamp = stamp::read(&mut self.session)?;
+        let is_changed = stamp != self.accepted.stamp;
+        let has_new_files = shape::files(&mut self.session)? != self.accepted.shape.files;
+        let shape = (is_changed || has_new_files).then(|| Shape::read(&mut self.session)).transpose()?;
+        let writers = if is_changed { stamp::writers(&mut self.session)? } else { Vec::new() };
+        let recent = |writer: u32| {
+            let id = TransactionId::Xid(self.widen(writer));
+            (view.contains(id) && !self.accepted.view.contains(id)).then(|| self.widen(writer))
+        };
+        let (earlier, schemas) = (&self.accepted.shape, &self.schemas);
+        let compared = shape.as_ref().map(|later| Comparison { earlier, later, schemas, recent: &recent }.suspicions());
+        let writers = writers.into_iter().filter_map(recent).collect();
+        Ok(Look { view, is_changed, writers, suspicions: compared.unwrap_or_default(), stamp, shape })
+    }
+
+    /// `ALTER TABLE` writes all rows again, under its own id. A row from before the accepted view therefore proves that
+    /// the table was only copied, as by `VACUUM FULL`. A table that is locked proves nothing.
+    fn has_older_rows(&mut self, suspicion: &Suspicion) -> bool {
+        let Some((schema, table)) = suspicion.gap.class.as_deref().and_then(parse_class_name) else { return false };
+        let sql = format!("SELECT xmin::text::oid FROM ONLY {} LIMIT {ROWS_PROBED}", qualified(&schema, &table));
+        let rows = self.session.rows(&sql, &[]).unwrap_or_default();
+        let mut writers = rows.iter().filter_map(|row| self.session.cell(row, 0).ok());
+        writers.any(|xid| self.accepted.view.contains(TransactionId::Xid(self.widen(xid))))
     }
 }
 

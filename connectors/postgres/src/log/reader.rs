@@ -1,9 +1,12 @@
 //! Turns the stream of a slot into journal entries, one row at a time.
+//!
+//! A transaction is returned only after a look at the catalog that contains it, so the interval can end exactly before a
+//! schema change. Each look covers all transactions up to then; the stream waits between two looks.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use strongroom_connector::log::{Bookmark, FollowOptions, LogReader};
+use strongroom_connector::log::{Bookmark, CATALOG_KEY, FollowOptions, LogReader};
 use strongroom_connector::source::SourceError;
 use strongroom_core::time::{MonotonicTime, WallTime};
 use strongroom_journal::{Change, Commit, Coverage, Entry, Gap, Mark, Operation, Position, TransactionId, Visibility};
@@ -12,8 +15,10 @@ use tokio_postgres::types::PgLsn;
 
 use super::history::{Seen, Server};
 use super::location::Location;
-use super::monitor::{Monitor, check_settings};
+use super::monitor::{Accepted, Monitor, check_settings};
 use super::replication::{Event, Stream};
+use super::shape::Shape;
+use super::survey::{Cut, Survey, Surveyed};
 use super::tables::{ChangeEncoder, Tables};
 use super::test_decoding::{Decoded, is_row, parse, table_of};
 use super::{Stop, slot, stamp};
@@ -26,8 +31,13 @@ use crate::session::{Session, pause};
 /// Interval between pings and checks of the server.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Pause before another attempt at a mark.
-const MARK_RETRY: Duration = Duration::from_millis(200);
+/// The shortest time between two looks at the catalog, unless a mark is requested.
+const LOOK_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Pause before another attempt at a look.
+const LOOK_RETRY: Duration = Duration::from_millis(200);
+
+const NOT_UNDERSTOOD: &str = "the server sent a message that this release does not understand";
 
 /// The transaction that is being streamed.
 #[derive(Default)]
@@ -37,7 +47,22 @@ struct OpenTransaction {
     /// Whether it changed any row, also of a table that is not followed.
     has_rows: bool,
     has_changes: bool,
-    truncated: BTreeSet<u32>,
+    /// Why it ends the interval. It is still read, for its commit time.
+    gap: Option<Gap>,
+}
+
+/// What the last look at the catalog has shown about the transactions in its view.
+#[derive(Default)]
+struct Window {
+    view: Option<Visibility>,
+    at: Option<MonotonicTime>,
+    is_changed: bool,
+    /// The writers of new catalog rows.
+    writers: BTreeSet<u64>,
+    /// Whether the catalog has changed, and no transaction has been reported for that yet.
+    is_unreported: bool,
+    first_commit: Option<WallTime>,
+    cut: Option<Cut>,
 }
 
 impl OpenTransaction {
@@ -61,6 +86,9 @@ pub(super) struct Reader {
     position: Position,
     seen: Seen,
     transaction: Option<OpenTransaction>,
+    window: Window,
+    /// A transaction that has begun, and waits for a look at the catalog.
+    waiting: Option<u64>,
     /// The entries of the last message that have not been returned yet.
     entries: VecDeque<Entry>,
     requested: Option<Mark>,
@@ -80,16 +108,15 @@ impl Reader {
         let place = Place::read(&mut session)?;
         let confirmed =
             require_history(Server { session: &mut session, endpoint, slot: &name, place: &place }, options, bookmark)?;
-        session.batch(BEGIN)?;
-        let stamp = stamp::read(&mut session)?;
-        if options.base.get(stamp::CATALOG) != Some(&stamp) {
-            return Err(Gap::new(stamp::SCHEMA_CHANGED).into());
-        }
         let base = Visibility::of(&options.base).ok_or_else(no_position)?;
-        let tables = Tables::read(&mut session, &options.schemas)?;
+        let stamp = options.base.get(stamp::CATALOG).cloned().unwrap_or_default();
+        let recorded = options.base.get(CATALOG_KEY).and_then(|it| serde_json::from_str(it).ok());
+        let shape = recorded.map_or_else(|| unchanged_shape(&mut session, &stamp), Ok)?;
+        let tables = Tables::new(&shape, &options.schemas);
         let encoder = ChangeEncoder::new(&mut session)?;
         let location = Location::new(&mut session, endpoint.clone(), place)?;
-        let monitor = Monitor::new(session, name.clone(), stamp, tables.classes())?;
+        let accepted = Accepted { view: base.clone(), stamp, shape };
+        let monitor = Monitor::new(session, name.clone(), options.schemas.clone(), accepted)?;
         // A commit before the snapshot's LSN may still be invisible to the snapshot, so that LSN is no starting point.
         let position = options.resume.unwrap_or(confirmed);
         Ok(Self {
@@ -102,6 +129,8 @@ impl Reader {
             position,
             seen: Seen::of(bookmark).unwrap_or(Seen::starting_at(position)),
             transaction: None,
+            window: Window::default(),
+            waiting: None,
             entries: VecDeque::new(),
             requested: None,
             checked: SystemClock.reading().monotonic,
@@ -111,12 +140,14 @@ impl Reader {
     fn read(&mut self, timeout: Duration) -> Result<Option<Entry>, Stop> {
         let mut started = None;
         while self.entries.is_empty() {
-            let is_mark_due =
-                self.transaction.is_none() && self.requested.as_ref().is_some_and(|it| it.position <= self.position);
-            if is_mark_due {
-                if let Some(blob) = self.monitor.sample()? {
-                    let complete = |mark| Entry::Mark(Mark { position: self.position, sequences: Some(blob), ..mark });
-                    return Ok(self.requested.take().map(complete));
+            let is_between = self.transaction.is_none() && self.waiting.is_none();
+            if let Some(mark) = self.requested.take_if(|it| is_between && it.position <= self.position) {
+                self.mark(&mark)?;
+                break;
+            }
+            if let Some(xid) = self.waiting {
+                if self.look(xid)? {
+                    continue;
                 }
             } else if let Some(event) = self.stream.buffered()? {
                 self.handle(event)?;
@@ -129,8 +160,8 @@ impl Reader {
                 self.stream.ping()?;
             }
             let Some(remaining) = timeout.checked_sub(now.since(*started.get_or_insert(now))) else { break };
-            if is_mark_due {
-                pause(remaining.min(MARK_RETRY));
+            if self.waiting.is_some() {
+                pause(remaining.min(LOOK_RETRY));
             } else {
                 self.stream.fill(remaining.min(CHECK_INTERVAL))?;
             }
@@ -143,6 +174,144 @@ impl Reader {
         self.seen.reach(position, commit);
     }
 
+    fn mark(&mut self, mark: &Mark) -> Result<(), Stop> {
+        let sequences = self.monitor.sequences()?;
+        self.report_unknown_change();
+        self.entries.push_back(Entry::Mark(Mark { position: self.position, sequences, ..*mark }));
+        Ok(())
+    }
+
+    /// Ends the interval. Everything up to a time remains a recovery point.
+    fn end(&mut self, time: WallTime, gap: Gap) -> Result<(), Stop> {
+        let now = self.monitor.end_of_wal()?;
+        self.mark(&Mark { time, ..now })?;
+        self.entries.push_back(Entry::Gap(gap));
+        Ok(())
+    }
+
+    fn report_change(&mut self, id: TransactionId, time: WallTime) {
+        self.window.is_unreported = false;
+        self.entries.extend([Entry::Begin(id), Entry::Commit(Commit { position: self.position, time })]);
+    }
+
+    fn report_unknown_change(&mut self) {
+        if let Some(time) = self.window.first_commit.filter(|_| self.window.is_unreported) {
+            self.report_change(TransactionId::UNKNOWN, time);
+        }
+    }
+
+    /// Looks at the catalog for a waiting transaction, and returns whether reading can go on.
+    fn look(&mut self, xid: u64) -> Result<bool, Stop> {
+        let now = SystemClock.reading().monotonic;
+        let is_due = self.requested.is_some() || self.window.at.is_none_or(|at| now.since(at) >= LOOK_INTERVAL);
+        let Some(mut look) = is_due.then(|| self.monitor.look(xid)).transpose()?.flatten() else { return Ok(false) };
+        self.report_unknown_change();
+        self.waiting = None;
+        look.shape.iter().for_each(|shape| self.tables.ignore_views(shape));
+        let (is_surveyed, mut cut) = (!look.suspicions.is_empty(), None);
+        if is_surveyed {
+            let survey = self.survey(xid, Survey::new(std::mem::take(&mut look.suspicions)), &look.view)?;
+            cut = survey.cut(&look.writers, &self.monitor.analysed()?);
+        }
+        if cut.is_none() {
+            self.monitor.accept(&look);
+        }
+        self.window = Window {
+            view: Some(look.view),
+            at: Some(now),
+            is_changed: look.is_changed,
+            writers: look.writers,
+            is_unreported: look.is_changed && cut.is_none(),
+            first_commit: None,
+            cut,
+        };
+        if !is_surveyed {
+            self.begin(xid);
+        }
+        Ok(true)
+    }
+
+    /// Reads on to the end of a view, beginning inside the transaction `xid`, and then streams from that transaction again.
+    fn survey(&mut self, xid: u64, mut survey: Survey, view: &Visibility) -> Result<Survey, Stop> {
+        let (end, mut open) = (self.monitor.end_of_wal()?.position, Some(Surveyed { xid, ..Surveyed::default() }));
+        let mut reached = self.position;
+        while open.is_some() || reached < end {
+            let (position, text) = match self.stream.buffered()? {
+                None => {
+                    self.stream.ping().and_then(|()| self.stream.fill(LOOK_RETRY))?;
+                    continue;
+                }
+                Some(Event::Progress(position)) => {
+                    reached = position;
+                    continue;
+                }
+                Some(Event::Data { position, text, .. }) => (position, text),
+            };
+            if let Some(open) = open.as_mut().filter(|_| is_row(&text)) {
+                open.has_rows = true;
+                open.wrote_to_dropped |= table_of(&text).is_some_and(|table| survey.is_dropped(table));
+            }
+            match (parse(&text), &mut open) {
+                (Some(Decoded::Begin(xid)), _) => {
+                    open = Some(Surveyed { xid: self.monitor.widen(xid), ..Surveyed::default() });
+                }
+                (Some(Decoded::Truncate(names)), Some(open)) => {
+                    open.truncated.extend(names.iter().map(|it| it.to_vec()));
+                }
+                (Some(Decoded::Commit(time)), _) => {
+                    let is_new = |id| view.contains(id) && !self.base.contains(id);
+                    if let Some(ended) = open.take().filter(|it| is_new(TransactionId::Xid(it.xid))) {
+                        survey.add(Surveyed { time, ..ended });
+                    }
+                    reached = position;
+                }
+                _ => {}
+            }
+        }
+        self.stream.close();
+        let Monitor { session, slot, .. } = &mut self.monitor;
+        slot::confirmed(session, slot)?;
+        self.stream = Stream::start(session, &self.location.endpoint, slot, self.position)?;
+        Ok(survey)
+    }
+
+    fn begin(&mut self, xid: u64) {
+        let id = TransactionId::Xid(xid);
+        let is_in_base = self.base.contains(id);
+        if !is_in_base && !self.window.view.as_ref().is_some_and(|view| view.contains(id)) {
+            self.waiting = Some(xid);
+            return;
+        }
+        let gap = match &self.window.cut {
+            Some(Cut::Before(first, gap)) if *first == xid => Some(gap.clone()),
+            _ => None,
+        };
+        self.transaction = Some(OpenTransaction { xid, is_in_base, gap, ..OpenTransaction::default() });
+    }
+
+    fn commit(&mut self, open: OpenTransaction, commit: Commit) -> Result<(), Stop> {
+        let (id, time) = (TransactionId::Xid(open.xid), commit.time);
+        if let Some(gap) = open.gap {
+            return self.end(WallTime(time.0 - 1), gap.at(id));
+        }
+        self.entries.extend(open.has_changes.then_some(Entry::Commit(commit)));
+        self.reach(commit.position, open.has_rows.then_some(time));
+        if open.is_in_base {
+            return Ok(());
+        }
+        self.window.first_commit.get_or_insert(time);
+        if self.window.writers.contains(&open.xid) || (self.window.is_changed && !open.has_rows) {
+            self.report_change(id, time);
+        }
+        match self.window.cut.take_if(|cut| matches!(cut, Cut::After(last, _) if *last == open.xid)) {
+            Some(Cut::After(_, gap)) => {
+                self.window.is_unreported = true;
+                self.end(time, gap)
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn handle(&mut self, event: Event) -> Result<(), Stop> {
         let (position, text, is_complete) = match event {
             Event::Data { position, text, is_complete } => (position, text, is_complete),
@@ -151,47 +320,41 @@ impl Reader {
                 return Ok(());
             }
         };
-        if let Some(open) = self.transaction.as_mut().filter(|_| is_row(&text)) {
+        if let Some(mut open) = self.transaction.take_if(|_| is_row(&text)) {
             open.has_rows = true;
-            if open.is_in_base {
-                return Ok(());
+            if !open.is_in_base && open.gap.is_none() {
+                open.gap = self.add_rows(&mut open, &text, is_complete).err().map(Stop::into_gap).transpose()?;
             }
+            self.transaction = Some(open);
+            return Ok(());
         }
-        if !is_complete && let Some(name) = table_of(&text) {
+        match (parse(&text), self.transaction.take()) {
+            (Some(Decoded::Custom), open) => self.transaction = open,
+            (Some(Decoded::Begin(xid)), None) => self.begin(self.monitor.widen(xid)),
+            (Some(Decoded::Commit(time)), Some(open)) => self.commit(open, Commit { position, time })?,
+            _ => return Err(Gap::new(NOT_UNDERSTOOD).into()),
+        }
+        Ok(())
+    }
+
+    fn add_rows(&mut self, open: &mut OpenTransaction, text: &[u8], is_complete: bool) -> Result<(), Stop> {
+        if !is_complete && let Some(name) = table_of(text) {
             let gap = self.tables.get(name)?.map(|table| table.gap("a row is too large for the journal"));
             return gap.map_or(Ok(()), |gap| Err(gap.into()));
         }
-        match (parse(&text), &mut self.transaction) {
-            (Some(Decoded::Custom), _) => {}
-            (Some(Decoded::Begin(xid)), None) => {
-                let xid = self.monitor.widen(xid);
-                let is_in_base = self.base.contains(TransactionId::Xid(xid));
-                self.transaction = Some(OpenTransaction { xid, is_in_base, ..OpenTransaction::default() });
-            }
-            (Some(Decoded::Row(name, change)), Some(open)) => {
+        match parse(text) {
+            Some(Decoded::Row(name, change)) => {
                 if let Some(table) = self.tables.get(name)? {
                     open.push(&mut self.entries, self.encoder.encode(&mut self.monitor.session, table, change)?);
                 }
             }
-            (Some(Decoded::Truncate(names)), Some(open)) => {
+            Some(Decoded::Truncate(names)) => {
                 for name in names {
                     let Some(table) = self.tables.get(name)? else { continue };
-                    open.truncated.insert(table.oid);
                     open.push(&mut self.entries, table.change(Operation::Truncate));
                 }
             }
-            (Some(Decoded::Commit(time)), Some(open)) => {
-                if !open.is_in_base {
-                    self.monitor.committed(open.xid, std::mem::take(&mut open.truncated))?;
-                }
-                if open.has_changes {
-                    self.entries.push_back(Entry::Commit(Commit { position, time }));
-                }
-                let commit = open.has_rows.then_some(time);
-                self.reach(position, commit);
-                self.transaction = None;
-            }
-            _ => return Err(Gap::new("the server sent a message that this release does not understand").into()),
+            _ => return Err(Gap::new(NOT_UNDERSTOOD).into()),
         }
         Ok(())
     }
@@ -220,6 +383,17 @@ impl LogReader for Reader {
     fn acknowledge(&mut self, position: Position) -> Result<(), SourceError> {
         self.stream.acknowledge(position)
     }
+}
+
+/// The shape for a base snapshot that has not recorded one. The catalog must still have its stamp.
+fn unchanged_shape(session: &mut Session, stamp: &str) -> Result<Shape, Stop> {
+    session.batch(BEGIN)?;
+    if stamp::read(session)? != stamp {
+        return Err(Gap::new(Gap::SCHEMA_CHANGED).into());
+    }
+    let shape = Shape::read_with_sequences(session)?;
+    session.batch("COMMIT")?;
+    Ok(shape)
 }
 
 /// Requires the server and its slot to have everything that the base snapshot and earlier readers have seen. Returns the

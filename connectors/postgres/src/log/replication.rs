@@ -87,6 +87,18 @@ impl Stream {
         Ok(Self { wire, subject, received: Position(0), silence: Duration::ZERO })
     }
 
+    /// Makes the server release the slot.
+    pub(super) fn close(&mut self) {
+        drop(self.wire.send(|out| {
+            frontend::terminate(out);
+            Ok(())
+        }));
+        // A server that is still sending reads nothing.
+        while self.wire.fill(RESPONSE_TIMEOUT).is_ok_and(|has_arrived| has_arrived) {
+            while self.wire.buffered().is_ok_and(|frame| frame.is_some()) {}
+        }
+    }
+
     /// The next event, if it has arrived completely.
     pub(super) fn buffered(&mut self) -> Result<Option<Event>, Stop> {
         self.parse().map_err(|error| stop(&self.subject, &error))

@@ -4,9 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use strongroom_connector::log::CATALOG_KEY;
 use strongroom_connector::source::SourceError;
 use tokio_postgres::error::SqlState;
 
+use super::shape::Shape;
 use super::slot::IS_OURS;
 use crate::place::Place;
 use crate::session::Session;
@@ -14,15 +16,13 @@ use crate::session::Session;
 /// The key of the catalog stamp in a snapshot's position.
 pub(super) const CATALOG: &str = "catalog_stamp";
 
-pub(super) const SCHEMA_CHANGED: &str = "the schema changed";
+const PERMANENT: &str = "WITH schemas AS MATERIALIZED (
+        SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'
+    ), relations AS MATERIALIZED (SELECT xmin AS writer, * FROM pg_class WHERE relnamespace IN (TABLE schemas))";
 
 /// `pg_class` enters by content, because `TRUNCATE`, `REINDEX` and `REFRESH MATERIALIZED VIEW` write new versions of its
-/// rows. A table gets a new TOAST table when `ALTER TABLE` rewrites it. A sequence gets a new file when it is restarted,
-/// after which its next sample would be too low for earlier transactions.
-const RELATIONS: &str = "WITH schemas AS MATERIALIZED (
-        SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'
-    ), relations AS MATERIALIZED (SELECT * FROM pg_class WHERE relnamespace IN (TABLE schemas))
-    SELECT to_hex((sum(hash) % 9223372036854775807)::int8) FROM (
+/// rows. A table gets a new TOAST table when `ALTER TABLE` rewrites it, and a sequence a new file when it is restarted.
+const RELATIONS: &str = "SELECT to_hex((sum(hash) % 9223372036854775807)::int8) FROM (
         SELECT hashtextextended((oid, relname, relnamespace, relowner, relam, reltablespace, relpersistence, reloftype,
             relrowsecurity, relforcerowsecurity, relispopulated, relreplident, relacl, reloptions,
             CASE relkind WHEN 'r' THEN reltoastrelid WHEN 'S' THEN relfilenode END)::text, 0) AS hash FROM relations";
@@ -71,8 +71,18 @@ pub(super) fn read(session: &mut Session) -> Result<String, SourceError> {
     let versions = CATALOGS.map(|(catalog, column, permanent)| {
         format!("SELECT hashtextextended(xmin::text, {column}::int8) FROM {catalog} WHERE {column} {permanent}")
     });
-    let row = session.one(&format!("{RELATIONS} UNION ALL {}) AS hashes", versions.join(" UNION ALL ")), &[])?;
+    let sql = format!("{PERMANENT} {RELATIONS} UNION ALL {}) AS hashes", versions.join(" UNION ALL "));
+    let row = session.one(&sql, &[])?;
     session.text(&row, 0)
+}
+
+/// The transactions and subtransactions that have written the present rows of those catalogs.
+pub(super) fn writers(session: &mut Session) -> Result<Vec<u32>, SourceError> {
+    let writers = CATALOGS.map(|(catalog, column, permanent)| {
+        format!("SELECT xmin::text::oid FROM {catalog} WHERE {column} {permanent}")
+    });
+    let sql = format!("{PERMANENT} SELECT writer::text::oid FROM relations UNION {}", writers.join(" UNION "));
+    session.rows(&sql, &[])?.iter().map(|row| session.cell(row, 0)).collect()
 }
 
 /// Adds what a log reader checks to a view's position, if the database has a slot. Must run in the view's transaction.
@@ -96,6 +106,11 @@ fn try_record(session: &mut Session, position: &mut BTreeMap<String, String>) ->
     if !session.rows(&sql, &[])?.is_empty() {
         position.insert(CATALOG.into(), read(session)?);
         position.extend(Place::read(session)?.entries());
+        // Without the shape, a reader can start only while the catalog is unchanged. The rollback releases the sequences.
+        session.batch("SAVEPOINT shape")?;
+        let shape = Shape::read_with_sequences(session).ok().and_then(|shape| serde_json::to_string(&shape).ok());
+        session.batch("ROLLBACK TO shape; RELEASE shape")?;
+        position.extend(shape.map(|shape| (CATALOG_KEY.to_owned(), shape)));
     }
     Ok(())
 }

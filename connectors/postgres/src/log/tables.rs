@@ -8,72 +8,16 @@ use strongroom_core::record::{ClassSchema, ColumnId};
 use strongroom_journal::{Change, Coverage, Gap, Operation, RowEncoder};
 
 use super::Stop;
-use super::stamp::SCHEMA_CHANGED;
+use super::shape::{Relation, Shape};
 use super::test_decoding::{Datum, Field, RowChange};
 use super::transcoder::Transcoder;
 use crate::catalog::{guessed_facts, list_tables};
 use crate::classes::plan_table;
-use crate::names::{class_name, qualified};
+use crate::names::qualified;
 use crate::session::Session;
 use crate::{LARGE_OBJECT_CLASS, raw_encoding};
 
 pub(super) const LARGE_OBJECTS: &str = "large objects";
-
-/// Every relation that the stream can name, in the order of [`Relation`]'s fields.
-const RELATIONS: &str = "SELECT n.nspname, c.relname, c.oid,
-        convert_to(format('%I.%I', n.nspname, c.relname), getdatabaseencoding()),
-        coalesce(a.names, '{}'), coalesce(a.printed, '{}'),
-        CASE WHEN c.relreplident <> 'f' THEN ARRAY(SELECT k.attname::text FROM pg_index i
-            JOIN pg_attribute k ON k.attrelid = c.oid AND k.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1])
-            WHERE i.indrelid = c.oid AND i.indisvalid AND i.indimmediate
-                AND CASE c.relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident END) END,
-        CASE WHEN c.relpersistence = 'u' THEN 'unlogged table'
-            WHEN m.amhandler <> 'heap_tableam_handler'::regproc THEN 'access method ' || m.amname
-            WHEN EXISTS (SELECT FROM pg_extension e WHERE e.extcondition[array_position(e.extconfig, c.oid)] <> '')
-                THEN 'rows selected by an extension' END
-    FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_am m ON m.oid = c.relam,
-        LATERAL (SELECT array_agg(attname::text ORDER BY attnum),
-                array_agg(convert_to(quote_ident(attname), getdatabaseencoding()) ORDER BY attnum)
-            FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) AS a (names, printed)
-    WHERE c.relkind IN ('r', 'p', 'm') AND c.relpersistence <> 't' AND n.nspname <> 'pg_catalog'";
-
-struct Relation {
-    oid: u32,
-    /// The qualified name as the plugin prints it.
-    printed: Vec<u8>,
-    columns: Vec<String>,
-    printed_columns: Vec<Vec<u8>>,
-    /// The columns of the replica identity. `None` if it is `FULL`.
-    identity: Option<Vec<String>>,
-    /// Why the log does not describe the class's rows, if so.
-    uncovered: Option<String>,
-}
-
-impl Relation {
-    /// All relations by class name.
-    fn list(session: &mut Session) -> Result<BTreeMap<String, Self>, SourceError> {
-        let mut relations = BTreeMap::new();
-        for row in session.rows(RELATIONS, &[])? {
-            let relation = Self {
-                oid: session.cell(&row, 2)?,
-                printed: session.cell(&row, 3)?,
-                columns: session.cell(&row, 4)?,
-                printed_columns: session.cell(&row, 5)?,
-                identity: session.cell(&row, 6)?,
-                uncovered: session.cell(&row, 7)?,
-            };
-            relations.insert(class_name(session.cell(&row, 0)?, session.cell(&row, 1)?), relation);
-        }
-        Ok(relations)
-    }
-
-    /// Whether updates and deletions say which record they change.
-    fn identifies(&self, schema: &ClassSchema) -> bool {
-        let Some(identity) = &self.identity else { return true };
-        let key = key_columns(schema);
-        !key.is_empty() && key.iter().all(|id| schema.column(*id).is_some_and(|it| identity.contains(&it.name)))
-    }
-}
 
 /// The message for a class that the journal leaves out.
 pub(super) fn not_covered(reason: &str) -> String {
@@ -103,12 +47,17 @@ pub(super) fn findings(session: &mut Session) -> Result<Vec<Finding>, SourceErro
     Ok(findings)
 }
 
+struct StreamedColumn {
+    name: Vec<u8>,
+    type_name: Vec<u8>,
+    /// Its index in the schema, if it is captured.
+    index: Option<usize>,
+}
+
 /// A table whose changes enter the journal.
 pub(super) struct FollowedTable {
-    pub(super) oid: u32,
     schema: ClassSchema,
-    /// Each streamed column's printed name, and its index in the schema if it is captured.
-    columns: Vec<(Vec<u8>, Option<usize>)>,
+    columns: Vec<StreamedColumn>,
     is_identified: bool,
     /// Whether the class holds text in the database's encoding.
     is_raw: bool,
@@ -117,10 +66,13 @@ pub(super) struct FollowedTable {
 impl FollowedTable {
     fn new(relation: &Relation, schema: &ClassSchema) -> Self {
         let indexes = relation.columns.iter().map(|name| schema.columns.iter().position(|it| it.name == *name));
+        let printed = relation.printed_columns.iter().cloned().zip(relation.printed_types.iter().cloned());
         Self {
-            oid: relation.oid,
             schema: schema.clone(),
-            columns: relation.printed_columns.iter().cloned().zip(indexes).collect(),
+            columns: printed
+                .zip(indexes)
+                .map(|((name, type_name), index)| StreamedColumn { name, type_name, index })
+                .collect(),
             is_identified: relation.identifies(schema),
             is_raw: raw_encoding(schema).is_some(),
         }
@@ -134,12 +86,18 @@ impl FollowedTable {
         Gap::new(reason).in_class(&self.schema.name)
     }
 
+    /// A new tuple must have exactly the base snapshot's columns.
+    fn arrange_new<'a>(&self, fields: Vec<Field<'a>>) -> Result<Vec<Datum<'a>>, Gap> {
+        if fields.len() == self.columns.len() { self.arrange(fields) } else { Err(self.gap(Gap::SCHEMA_CHANGED)) }
+    }
+
     /// Puts a tuple's values into the order of the schema's columns.
     fn arrange<'a>(&self, fields: Vec<Field<'a>>) -> Result<Vec<Datum<'a>>, Gap> {
         let mut values = vec![Datum::Null; self.schema.columns.len()];
         let mut columns = self.columns.iter();
         for field in fields {
-            let (_, index) = columns.find(|(name, _)| name == field.name).ok_or_else(|| self.gap(SCHEMA_CHANGED))?;
+            let column = columns.find(|it| it.name == field.name).filter(|it| it.type_name == field.type_name);
+            let index = column.ok_or_else(|| self.gap(Gap::SCHEMA_CHANGED))?.index;
             if let Some(value) = index.and_then(|index| values.get_mut(index)) {
                 *value = field.value;
             }
@@ -170,29 +128,30 @@ pub(super) struct Tables {
 }
 
 impl Tables {
-    /// Reads the catalog, which must have the base snapshot's stamp in the session's view.
-    pub(super) fn read(session: &mut Session, schemas: &BTreeMap<String, ClassSchema>) -> Result<Self, SourceError> {
+    pub(super) fn new(shape: &Shape, schemas: &BTreeMap<String, ClassSchema>) -> Self {
         let (mut relations, mut coverage) = (HashMap::new(), Coverage::default());
-        for (class, relation) in Relation::list(session)? {
-            let schema = schemas.get(&class);
-            let followed = schema.filter(|_| relation.uncovered.is_none()).map(|it| FollowedTable::new(&relation, it));
-            coverage.uncovered.extend(schema.and(relation.uncovered).map(|reason| (class, reason)));
-            relations.insert(relation.printed, followed);
+        for (class, relation) in &shape.relations {
+            let schema = schemas.get(class);
+            let followed = schema.filter(|_| relation.uncovered.is_none()).map(|it| FollowedTable::new(relation, it));
+            coverage.uncovered.extend(schema.and(relation.uncovered.clone()).map(|reason| (class.clone(), reason)));
+            relations.insert(relation.printed.clone(), followed);
         }
         if schemas.contains_key(LARGE_OBJECT_CLASS) {
             coverage.uncovered.insert(LARGE_OBJECT_CLASS.into(), LARGE_OBJECTS.into());
         }
-        Ok(Self { relations, coverage })
+        Self { relations, coverage }
+    }
+
+    /// Drops the rows of the materialised views that a later shape has gained.
+    pub(super) fn ignore_views(&mut self, later: &Shape) {
+        for view in later.relations.values().filter(|it| it.is_view) {
+            self.relations.entry(view.printed.clone()).or_insert(None);
+        }
     }
 
     /// The table with a printed name, or `None` if its changes are dropped. An unknown name means DDL.
     pub(super) fn get(&self, name: &[u8]) -> Result<Option<&FollowedTable>, Gap> {
-        self.relations.get(name).map(Option::as_ref).ok_or_else(|| Gap::new(SCHEMA_CHANGED))
-    }
-
-    /// The class names of the followed tables, by OID.
-    pub(super) fn classes(&self) -> BTreeMap<u32, String> {
-        self.relations.values().flatten().map(|table| (table.oid, table.schema.name.clone())).collect()
+        self.relations.get(name).map(Option::as_ref).ok_or_else(|| Gap::new(Gap::SCHEMA_CHANGED))
     }
 }
 
@@ -214,9 +173,9 @@ impl ChangeEncoder {
         change: RowChange<'_>,
     ) -> Result<Change, Stop> {
         let operation = match change {
-            RowChange::Insert(new) => Operation::Insert { row: self.row(session, table, &table.arrange(new)?)? },
+            RowChange::Insert(new) => Operation::Insert { row: self.row(session, table, &table.arrange_new(new)?)? },
             RowChange::Update { old, new } if table.is_identified => {
-                let (old, mut new) = (old.map(|old| table.arrange(old)).transpose()?, table.arrange(new)?);
+                let (old, mut new) = (old.map(|old| table.arrange(old)).transpose()?, table.arrange_new(new)?);
                 let unchanged = table.resolve_unchanged(&mut new, old.as_deref().unwrap_or_default());
                 let old = old.map(|old| self.row(session, table, &old)).transpose()?;
                 Operation::Update { old, row: self.row(session, table, &new)?, unchanged }

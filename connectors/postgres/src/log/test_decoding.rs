@@ -42,6 +42,8 @@ pub(super) enum RowChange<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Field<'a> {
     pub(super) name: &'a [u8],
+    /// In brackets.
+    pub(super) type_name: &'a [u8],
     pub(super) value: Datum<'a>,
 }
 
@@ -145,9 +147,9 @@ impl<'a> Input<'a> {
         let mut fields = Vec::with_capacity(16);
         while !self.0.starts_with(b" new-tuple:") && self.accept(b" ") {
             let name = self.until(b"[")?;
-            self.until(b":").filter(|type_name| type_name.ends_with(b"]"))?;
+            let type_name = self.until(b":").filter(|type_name| type_name.ends_with(b"]"))?;
             self.require(b":")?;
-            fields.push(Field { name, value: self.datum()? });
+            fields.push(Field { name, type_name, value: self.datum()? });
         }
         Some(fields)
     }
@@ -217,7 +219,8 @@ mod tests {
             let (name, literal) = (quoted(&text), text.replace('\'', "''"));
             let field = format!("{name}[{name}[]]:'{literal}'");
             let message = format!("table {name}: UPDATE: old-key: {field} new-tuple: {field}");
-            let tuple = || vec![Field { name: name.as_bytes(), value: Datum::Text(text.as_bytes().into()) }];
+            let (type_name, value) = (format!("[{name}[]]"), Datum::Text(text.as_bytes().into()));
+            let tuple = || vec![Field { name: name.as_bytes(), type_name: type_name.as_bytes(), value: value.clone() }];
             let expected = Decoded::Row(name.as_bytes(), RowChange::Update { old: Some(tuple()), new: tuple() });
             prop_assert_eq!(parse(message.as_bytes()), Some(expected));
         }

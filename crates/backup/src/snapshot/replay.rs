@@ -19,6 +19,7 @@ mod fold;
 mod rebuild;
 mod overlay;
 mod derive;
+mod sequences;
 mod patch;
 mod check;
 mod summary;
@@ -35,6 +36,8 @@ pub use outline::{Parts, Transaction};
 pub use overlay::{Layered, Overlay};
 pub use patch::Patched;
 pub(crate) use patch::Replacement;
+#[doc(hidden)]
+pub use sequences::advance_sequences;
 pub use summary::{ClassCounts, IntervalSummary, RecordFilter, TransactionSummary, summarize};
 
 #[cfg(test)]

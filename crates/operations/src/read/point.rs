@@ -113,6 +113,8 @@ pub struct RecoveryPoint {
     pub unchecked_reason: Option<String>,
     /// For the newest point: why the journal ends here, if that is a gap.
     pub gap: Option<String>,
+    /// Whether the source's catalog may have changed since the base snapshot, whose definitions the point has.
+    pub definitions_changed: bool,
     /// The classes that the journal does not cover, each with the reason. They have the base snapshot's records.
     pub from_base_snapshot: BTreeMap<String, String>,
 }
@@ -150,6 +152,7 @@ impl RecoveryPoint {
             checked: unchecked_reason.is_none(),
             unchecked_reason,
             gap: point.gap.clone(),
+            definitions_changed: point.follows_catalog_change,
             from_base_snapshot: snapshot.uncovered.clone(),
         })
     }
@@ -178,10 +181,17 @@ impl RecoveryPoint {
         );
         let gap =
             self.gap.iter().map(|gap| Finding::warning(SUBJECT, format!("later changes are not included: {gap}")));
+        let definitions = self.definitions_changed.then(|| {
+            let message = format!(
+                "are those of the earlier snapshot {}: the catalog has changed since. `strongroom log` lists the change",
+                text::short(self.base)
+            );
+            Finding::warning("definitions", message)
+        });
         let uncovered = self.from_base_snapshot.iter();
         let uncovered =
             uncovered.map(|(class, reason)| Finding::warning(class, format!("from the base snapshot: {reason}")));
-        [Finding::note(SUBJECT, check)].into_iter().chain(gap).chain(uncovered).collect()
+        [Finding::note(SUBJECT, check)].into_iter().chain(gap).chain(definitions).chain(uncovered).collect()
     }
 }
 

@@ -81,6 +81,10 @@ pub struct LoggedTransaction {
     pub uncertainty_ms: u64,
     /// Whether replaying its interval reproduced the next snapshot.
     pub checked: bool,
+    /// Whether it changed the catalog, as DDL does.
+    pub changes_catalog: bool,
+    /// Whether it can't be replayed. Its changes are then not listed, and only the point before it can be restored.
+    pub opens_gap: bool,
     /// Its changes, by class.
     pub classes: BTreeMap<String, ClassCounts>,
     /// With a record filter: up to ten matching records, each as `CLASS:KEY`.
@@ -145,7 +149,7 @@ pub fn log(client: &Client, request: &LogRequest<'_>) -> Result<TransactionLog, 
         }
         let interval = IntervalSummary::read(&journal, &base, listing.next.as_ref())?;
         // The first snapshot is opened in any case, so that a misspelled name is reported.
-        if (!interval.transactions.is_empty() || listing.has_unchecked_names())
+        if (!interval.transactions.is_empty() || interval.cause.is_some() || listing.has_unchecked_names())
             && let Some(manifest) = manifests.range(source, sequence..=sequence)?.pop()
         {
             let mut snapshot = reader.decryptor().stored_snapshot(manifests, manifest)?;
@@ -233,6 +237,8 @@ impl<'a> Listing<'a> {
                 time: transaction.time,
                 uncertainty_ms: transaction.error_us.div_ceil(1_000),
                 checked: interval.is_checked && is_in_next,
+                changes_catalog: transaction.changes_catalog,
+                opens_gap: interval.cause == Some(transaction),
                 classes: counts,
                 records,
             });
@@ -257,7 +263,7 @@ impl<'a> Listing<'a> {
             }
         }
         self.log.until = self.log.until.max(interval.until.map(|until| until.min(self.period.hi)));
-        self.next_transactions = interval.transactions.iter().map(|it| (it.id, *it)).collect();
+        self.next_transactions = interval.transactions.iter().chain(&interval.cause).map(|it| (it.id, *it)).collect();
         self.next = Some(base);
     }
 

@@ -37,6 +37,7 @@ use super::layout::{
     manifest_path, pack_dir, pack_path, part_dir, part_path, segment_dir, segment_path, spare_path, state_dir,
     state_path, tombstones_path,
 };
+use super::segment_index::SegmentIndex;
 use super::{
     BackendError, Deletion, Listing, PackIntake, PackRetention, PackSink, PackSource, Put, ReadCounter, Repair,
     RepositoryReader, RepositoryWriter, StateName, StateStore, StoredFile, StoredManifest, StoredPack, StoredState,
@@ -50,12 +51,13 @@ pub struct DirectoryBackend {
     disk: Arc<dyn Disk>,
     reads: Arc<ReadCounter>,
     inventory: Arc<Inventory>,
+    segments: SegmentIndex,
 }
 
 impl DirectoryBackend {
     /// A backend at the root of a disk.
     pub fn new(disk: Arc<dyn Disk>) -> Self {
-        Self { disk, reads: Arc::default(), inventory: Arc::default() }
+        Self { disk, reads: Arc::default(), inventory: Arc::default(), segments: SegmentIndex::default() }
     }
 
     /// Hard-links packs from one local depot directory into another.
@@ -233,18 +235,15 @@ impl RepositoryReader for DirectoryBackend {
     }
 
     fn list_segments_after(&self, source: SourceId, after: SegmentName) -> Result<Vec<StoredSegment>, BackendError> {
-        let mut files = match self.disk.file_names(&segment_dir(source)) {
-            Err(DiskError::NotFound { .. }) => Vec::new(),
-            files => files?,
-        };
-        let after = after.file_name();
-        files.retain(|file| *file > after);
-        files.sort_unstable();
+        let chains = self.segments.chains(source, || match self.disk.file_names(&segment_dir(source)) {
+            Err(DiskError::NotFound { .. }) => Ok(Vec::new()),
+            files => files.map(|files| files.iter().filter_map(|file| SegmentName::parse(file)).collect()),
+        })?;
         let stored = |name| match self.disk.open_read(&segment_path(source, name)).and_then(|file| file.len()) {
             Err(DiskError::NotFound { .. }) => None,
             len => Some(len.map(|bytes| StoredSegment { name, bytes }).map_err(BackendError::from)),
         };
-        files.iter().filter_map(|file| stored(SegmentName::parse(file)?)).take(LISTED_MAX).collect()
+        chains.after(after).filter_map(stored).take(LISTED_MAX).collect()
     }
 
     fn read_segment(&self, source: SourceId, name: SegmentName) -> Result<Option<Vec<u8>>, BackendError> {
@@ -295,7 +294,9 @@ impl RepositoryWriter for DirectoryBackend {
     }
 
     fn put_segment(&self, source: SourceId, name: SegmentName, bytes: &[u8]) -> Result<bool, BackendError> {
-        self.create(&segment_dir(source), &segment_path(source, name), bytes, SEGMENT_BYTES_MAX)
+        let created = self.create(&segment_dir(source), &segment_path(source, name), bytes, SEGMENT_BYTES_MAX);
+        self.segments.add(source, name);
+        created
     }
 
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
@@ -337,6 +338,7 @@ impl RepositoryWriter for DirectoryBackend {
             }
         }
         self.inventory.take(packs);
+        self.segments.enable();
         Ok(removed)
     }
 

@@ -24,6 +24,7 @@ use tokio::runtime::Handle;
 use super::SegmentStore;
 use super::handover::acknowledgement;
 use crate::Depot;
+use crate::server::collection::locked;
 use crate::server::{Assignment, ExtendedSourceOrder, Refusal, Server, beside, is_transient};
 
 /// Whether a read error is an outage, and so no evidence that the file is damaged.
@@ -70,7 +71,7 @@ impl Server {
         bases: Sequences,
     ) -> Result<BTreeSet<SegmentName>, Refusal> {
         let (source, welcome, stores) = (ordered.source, ordered.welcome.clone(), Arc::clone(&self.site.stores));
-        let _reading = self.begin_read(source);
+        let (_reading, state) = (self.begin_read(source), self.collections.journals.state(source));
         let scrubbed = beside(move || {
             let Some(depot) = stores.find(source, welcome.domain, welcome.signer.profile())? else {
                 return Ok(BTreeSet::new());
@@ -85,6 +86,9 @@ impl Server {
                 }
                 damaged.insert(name);
             }
+            let corrupt = &mut locked(&state).corrupt;
+            corrupt.retain(|name| !bases.contains(name.base_sequence));
+            corrupt.extend(&damaged);
             Ok(damaged)
         });
         scrubbed.await?

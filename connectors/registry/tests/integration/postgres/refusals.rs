@@ -146,9 +146,27 @@ fn a_locked_table_is_not_waited_for_without_bound() {
             options.lock_wait = Duration::from_millis(50);
             options.lock_attempts = 2;
         });
-        assert_eq!(refusal(&source).code(), Code::SourceLocked);
+        let error = refusal(&source);
+        assert!(error.code() == Code::SourceLocked && error.to_string().contains("which locked"), "{error}");
         drop(holder);
         capture(&cluster.url(&database));
+    }
+}
+
+/// The migration takes its locks in the opposite order. It would wait if the backup kept `alpha` while it waits for `omega`.
+#[test]
+fn a_waiting_backup_holds_no_lock_that_a_migration_wants() {
+    for cluster in clusters("a_waiting_backup_holds_no_lock_that_a_migration_wants") {
+        let database = cluster.database("migrated", "CREATE TABLE alpha (id int); CREATE TABLE omega (id int)");
+        let mut migration = cluster.hold(&database, "BEGIN; ALTER TABLE omega ADD size int;");
+        let url = cluster.url(&database);
+        let backup = std::thread::spawn(move || capture(&url));
+        let waits = "SELECT count(*) > 0 FROM pg_locks WHERE NOT granted AND relation = 'omega'::regclass";
+        cluster.wait_for(&database, waits);
+        migration.go_on("SET lock_timeout TO 900; ALTER TABLE alpha ADD size int; COMMIT;");
+        assert!(migration.finish());
+        let found = backup.join().unwrap();
+        assert_eq!(found.schema("public.alpha").columns.len(), 2);
     }
 }
 

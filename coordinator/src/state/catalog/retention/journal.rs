@@ -3,6 +3,7 @@
 
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
+use strongroom_retention::holds::Scope;
 use strongroom_retention::journal::{BREACH_ACTION, GAP_ACTION, History, Span, bases_of};
 use strongroom_retention::state::SourceState;
 use strongroom_retention::suspects::ComparisonReport;
@@ -74,12 +75,12 @@ pub fn window_start(rows: &Rows, source: SourceId, history: &History) -> Result<
 /// The snapshots whose following journal segments are to be deleted.
 ///
 /// Every collected snapshot qualifies. A snapshot also qualifies once the next snapshot has absorbed the segments and
-/// is intact, and has been protected for the trash period. This second rule does not apply while the source has any
-/// hold, or while its retention is inactive or paused.
+/// is intact, and has been protected for the trash period. This second rule does not apply to an interval that a
+/// hold covers, or while the source's retention is inactive or paused.
 pub fn obsolete_bases(rows: &Rows, state: &SourceState) -> Result<Sequences, Unreadable> {
     let (source, collected) = (state.source, &state.deletions.collected);
     let mut absorbed = history(rows, source)?.absorbed;
-    if absorbed.is_empty() || !state.is_active || state.pause.is_some() || !state.holds.is_empty() {
+    if absorbed.is_empty() || !state.is_active || state.pause.is_some() {
         return Ok(collected.clone());
     }
     for (_, copy) in rows.get::<DamagedCopies>(&source)?.unwrap_or_default() {
@@ -91,8 +92,37 @@ pub fn obsolete_bases(rows: &Rows, state: &SourceState) -> Result<Sequences, Unr
         let protected_ms = snapshot_at(rows, source, sequence)?.and_then(|(_, row)| row.protected_ms);
         if protected_ms.is_some_and(|ms| state.expiry.now.cluster_ms.saturating_sub(ms) >= state.expiry.trash_ms) {
             let due = absorbed.within(&Sequences::range(2, sequence));
-            return Ok(collected.union(&bases_of(&due)));
+            return Ok(collected.union(&bases_of(&due).without(&held_bases(rows, state, sequence)?)));
         }
     }
     Ok(collected.clone())
+}
+
+/// The bases of the intervals up to the snapshot `last` that a hold covers, at least in part.
+fn held_bases(rows: &Rows, state: &SourceState, last: u64) -> Result<Sequences, Unreadable> {
+    let mut held = Sequences::default();
+    for hold in &state.holds {
+        let (first, end) = match hold.scope {
+            Scope::Source => (1, last),
+            Scope::Snapshot(sequence) => (sequence.saturating_sub(1), sequence),
+            Scope::Period { from, until } => {
+                let newest_by = |time| newest_by(rows, state, last, time);
+                (from.map_or(Ok(1), newest_by)?, until.map_or(Ok(last), newest_by)?)
+            }
+        };
+        held = held.union(&Sequences::range(first, end));
+    }
+    Ok(held)
+}
+
+/// The newest snapshot up to `last` that was taken by a time, and is not collected; 0 if there is none.
+fn newest_by(rows: &Rows, state: &SourceState, last: u64, time: WallTime) -> Result<u64, Unreadable> {
+    let present = Sequences::range(1, last).without(&state.deletions.collected);
+    let (mut low, mut high) = (0, last);
+    while low < high {
+        let middle = high - (high - low) / 2;
+        let taken = present.floor(middle).map(|sequence| taken(rows, state.source, sequence)).transpose()?.flatten();
+        (low, high) = if taken <= Some(time) { (middle, high) } else { (low, middle - 1) };
+    }
+    Ok(present.floor(low).unwrap_or(0))
 }

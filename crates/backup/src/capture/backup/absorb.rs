@@ -31,6 +31,10 @@ pub trait OpenJournal {
     /// The parts of the interval that [`Self::close`] returned.
     fn parts(&self) -> Parts<'_>;
 
+    /// Passes the new snapshot's [`strongroom_connector::log::CATALOG_KEY`], before [`Self::offer`].
+    #[doc(hidden)]
+    fn note_catalog(&self, _catalog: String) {}
+
     /// Offers a snapshot that is about to be committed as the next base. Returns the report for the coordinator.
     fn offer(&self, snapshot: &Checkpoint, body: &ManifestBody, is_complete: bool) -> Option<IntervalReport>;
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use strongroom_connector::log::CATALOG_KEY;
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, Severity, Source, SourceError,
 };
@@ -226,6 +227,7 @@ pub fn backup(
         view_time::record(&mut facts.position, Interval { hi: finished, ..opened });
     }
     facts.position.insert(scan::MANIFEST_KEY.to_owned(), serde_json::to_string(&scan).map_err(BackupError::Json)?);
+    facts.position.remove(CATALOG_KEY).zip(journal).into_iter().for_each(|(catalog, it)| it.note_catalog(catalog));
     let mut classes = cut.classes().to_vec();
     let profile = cut.profile().map(Arc::clone);
     let late = [unreadable.mark(&mut classes), findings, cut.close()?].concat();

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use strongroom_connector::changes::{Baseline, ChangeTracker, ClassChanges};
+use strongroom_connector::log::CATALOG_KEY;
 use strongroom_connector::source::{ConsistentView, Finding, SourceClass};
 use strongroom_core::id::ClassRoot;
 use strongroom_core::record::KeySpec;
@@ -225,7 +226,7 @@ fn next_state(
         masking: profile
             .map(|it| digest(serde_json::to_vec(&(it.profile(), &it.profile().records, schemas))))
             .transpose()?,
-        position: facts.position.clone(),
+        position: facts.position.clone().into_iter().filter(|(key, _)| key != CATALOG_KEY).collect(),
         classes: BTreeMap::new(),
         audited: previous.map_or(now, |it| it.audited),
         full_scan: previous.map_or(0, |it| it.full_scan),

@@ -19,7 +19,7 @@ use crate::snapshot::spill::SpillArea;
 use crate::snapshot::view::{ObjectStore, SnapshotView, ViewError};
 
 /// The role of the native blob that holds sequences and counters.
-const SEQUENCES: &str = "sequences";
+pub(super) const SEQUENCES: &str = "sequences";
 
 /// A source at a recovery point.
 pub struct Replayed {

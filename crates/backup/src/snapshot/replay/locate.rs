@@ -120,6 +120,9 @@ pub struct Point {
     pub check: JournalCheck,
     /// For the newest point: why the journal ends there.
     pub gap: Option<String>,
+    /// Whether the catalog may have changed between the base snapshot and the point.
+    #[doc(hidden)]
+    pub follows_catalog_change: bool,
     pub(super) selection: Selection,
 }
 
@@ -129,6 +132,9 @@ pub(super) struct Span {
     pub(super) gap: Option<String>,
     pub(super) check: JournalCheck,
     pub(super) has_journal: bool,
+    /// See [`Outline::cause`].
+    pub(super) cause: Option<Transaction>,
+    unknown_change: Option<WallTime>,
     /// Whether not even the base's time is known to be recoverable; see [`History::is_behind`].
     is_empty: bool,
     error_us: u64,
@@ -160,6 +166,8 @@ impl Span {
             is_empty: until < Some(base.taken) && history.is_behind(base.sequence)?,
             gap,
             check: check.unwrap_or_else(|| JournalCheck::Unchecked(NOT_COMPARED.to_owned())),
+            cause: outline.cause,
+            unknown_change: outline.unknown_change,
             error_us: outline.error_us,
         })
     }
@@ -184,7 +192,7 @@ struct Candidate {
 impl Candidate {
     fn read(history: &dyn History, base: &Base, successor: Option<&Base>, target: Target) -> Result<Self, Failure> {
         let (mut selection, mut last, mut next) = (Selection::default(), None::<Transaction>, None);
-        let (mut is_past_next, mut is_before_next) = (false, false);
+        let (mut is_past_next, mut is_before_next, mut has_catalog_change) = (false, false, false);
         let span = Span::read(history, base, successor, &mut |transaction| {
             let is_in_next = successor.is_some_and(|it| it.contains(transaction.id));
             let is_after = match target {
@@ -200,8 +208,10 @@ impl Candidate {
                 selection.push(&transaction);
                 last = Some(transaction);
                 is_past_next |= !is_in_next;
+                has_catalog_change |= transaction.changes_catalog;
             }
         })?;
+        let next = next.or(span.cause.filter(|cause| target == Target::Before(cause.id)));
         let time = match target {
             Target::At(time) => (next.is_some() || (time <= span.until && !span.is_empty)).then_some(time),
             Target::Before(_) => next.map(|it| it.time),
@@ -220,6 +230,8 @@ impl Candidate {
             next,
             check: if is_past_next { JournalCheck::Unchecked(NOT_COMPARED.to_owned()) } else { span.check.clone() },
             gap: span.gap.clone().filter(|_| target == Target::Latest),
+            follows_catalog_change: has_catalog_change
+                || span.unknown_change.is_some_and(|since| last.is_some_and(|last| since <= last.time)),
             selection,
         };
         Ok(Self { point, span, is_reached: time.is_some(), is_past_next, is_before_next })

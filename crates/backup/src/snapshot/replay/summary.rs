@@ -87,6 +87,9 @@ pub struct IntervalSummary {
     pub is_checked: bool,
     /// Its transactions, in commit order.
     pub transactions: Vec<Transaction>,
+    /// The transaction after them that can't be replayed, if it is known.
+    #[doc(hidden)]
+    pub cause: Option<Transaction>,
 }
 
 impl IntervalSummary {
@@ -95,11 +98,12 @@ impl IntervalSummary {
         let mut transactions = Vec::new();
         let span = Span::read(history, base, next, &mut |transaction| transactions.push(transaction))?;
         let (until, is_checked) = (span.has_journal.then_some(span.until), span.check == JournalCheck::Passed);
-        Ok(Self { until, gap: span.gap, is_checked, transactions })
+        Ok(Self { until, gap: span.gap, is_checked, transactions, cause: span.cause })
     }
 }
 
-/// Passes on the summary of each transaction that changes something and matches the filter, in commit order.
+/// Passes on the summary of each transaction that changes something and matches the filter, in commit order. The cause of
+/// a gap comes last, without its changes.
 pub fn summarize<S: ObjectStore>(
     base: &SnapshotView<'_, S>,
     parts: Parts<'_>,
@@ -114,17 +118,26 @@ where
     let mut selection = Selection::default();
     interval.transactions.iter().for_each(|transaction| selection.push(transaction));
     let (mut transactions, mut open) = (interval.transactions.iter(), None::<TransactionSummary>);
+    let is_match = filter.is_none();
+    let summary_of = |transaction: &Transaction| TransactionSummary {
+        transaction: *transaction,
+        classes: BTreeMap::new(),
+        records: BTreeSet::new(),
+        is_match,
+    };
+    let without_rows = |transaction: &Transaction| transaction.changes_catalog.then(|| summary_of(transaction));
     let mut close =
         |summary: Option<TransactionSummary>| summary.into_iter().filter(|it| it.is_match).for_each(&mut *visit);
     let mut observe = |effect: &Effect<'_>| {
         if open.as_ref().is_none_or(|it| it.transaction.number != effect.transaction) {
             close(open.take());
-            open = transactions.find(|it| it.number == effect.transaction).map(|it| TransactionSummary {
-                transaction: *it,
-                classes: BTreeMap::new(),
-                records: BTreeSet::new(),
-                is_match: filter.is_none(),
-            });
+            for transaction in transactions.by_ref() {
+                if transaction.number == effect.transaction {
+                    open = Some(summary_of(transaction));
+                    break;
+                }
+                close(without_rows(transaction));
+            }
         }
         let (Some(summary), class) = (&mut open, effect.table.name()) else { return Ok(()) };
         let counts = summary.classes.entry(class.to_owned()).or_default();
@@ -138,5 +151,7 @@ where
     };
     Fold::new(base, Purpose::Effects(&mut observe), spool).run(parts, &selection)?;
     close(open);
+    transactions.for_each(|it| close(without_rows(it)));
+    close(interval.cause.as_ref().map(summary_of));
     Ok(())
 }

@@ -23,7 +23,7 @@ use super::worker::read_lane;
 const FRAMES_WAITING: usize = 16;
 
 /// How often the cut is asked whether it must be given up.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// Threads that compress.
 const COMPRESSORS: usize = 2;

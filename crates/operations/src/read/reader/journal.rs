@@ -2,7 +2,7 @@
 //!
 //! Nothing is read until an interval is requested, so the cost does not depend on the length of the history.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use strongroom_backup::snapshot::key_changes::KeyChanges;
 use strongroom_backup::snapshot::progress::Progress;
 use strongroom_backup::snapshot::replay::{
-    Base, History, Parts, Point, StoredInterval, Target, key_changes, locate, replay,
+    Base, History, Parts, Point, StoredInterval, Target, advance_sequences, key_changes, locate, replay,
 };
 use strongroom_connector::view_time;
 use strongroom_core::blob::BlobLength;
@@ -19,6 +19,7 @@ use strongroom_core::id::SourceId;
 use strongroom_core::manifest::{AbsorbedJournal, JournalCheck, ManifestHead, VerifiedManifest};
 use strongroom_core::objects::ObjectStore as _;
 use strongroom_core::time::WallTime;
+use strongroom_journal::{Entry, Gap};
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_repository::decryptor::OpenSnapshot;
@@ -27,6 +28,7 @@ use strongroom_repository::segments::Segments;
 use super::{SnapshotReader, agent_cache};
 use crate::Client;
 use crate::installation::coordinator::{Coordinator, rows};
+use crate::installation::damage;
 
 /// An interval's segments are fetched only once if they decrypt to at most this size.
 const CACHED_BYTES_MAX: usize = 32 << 20;
@@ -43,6 +45,7 @@ pub struct SourceJournal<'a> {
     recent_segments: OnceCell<Segments>,
     all_segments: OnceCell<Segments>,
     last_chain: RefCell<Option<Rc<Chain>>>,
+    has_reported: Cell<bool>,
     progress: Arc<Progress>,
 }
 
@@ -75,6 +78,7 @@ impl<'a> SourceJournal<'a> {
             recent_segments: OnceCell::new(),
             all_segments: OnceCell::new(),
             last_chain: RefCell::default(),
+            has_reported: Cell::new(false),
             progress: Arc::default(),
         })
     }
@@ -104,8 +108,12 @@ impl<'a> SourceJournal<'a> {
         let mut snapshot = self.snapshot(self.manifest(point.base)?)?;
         // The overlay keeps its file open, so the directory need not outlive this call.
         let scratch = self.reader.spool(self.client)?;
-        let replayed =
-            replay(&snapshot.view()?, self.interval(point.base)?.parts, &point, &scratch.spill_area(self.client)?)?;
+        let view = snapshot.view()?;
+        let mut replayed = replay(&view, self.interval(point.base)?.parts, &point, &scratch.spill_area(self.client)?)?;
+        if let Some(connector) = self.client.connectors.for_engine(&snapshot.body.engine) {
+            advance_sequences(&view, &mut replayed, connector)?;
+        }
+        drop(view);
         snapshot.advance(point, replayed);
         self.reader.decryptor().erase(self.reader.manifests(), snapshot, None)
     }
@@ -134,18 +142,33 @@ impl<'a> SourceJournal<'a> {
         Ok(self.reader.decryptor().body(manifest)?.journal().filter(|it| it.base == base.snapshot))
     }
 
-    fn absorbed(&self, next: &VerifiedManifest, record: AbsorbedJournal) -> Result<StoredInterval<'_>, Failure> {
+    /// Each part of an absorbed interval was also a segment, which stands in for it if the snapshot's pack is damaged.
+    fn absorbed(
+        &self,
+        base: &'a ManifestHead,
+        next: &VerifiedManifest,
+        record: AbsorbedJournal,
+    ) -> Result<StoredInterval<'_>, Failure> {
         if self.reader.is_partial() {
             let gap =
                 Some("an agent keeps only the journal after its newest snapshot; leave out --from-agent".to_owned());
             return Ok(StoredInterval { parts: Box::new(std::iter::empty()), check: None, complete_until: None, gap });
         }
         let (snapshot, id) = (self.snapshot(next)?, text::short(next.head().snapshot));
-        let parts = record.parts.into_iter().map(move |part| {
+        let mut segments = None;
+        let parts = record.parts.into_iter().enumerate().map(move |(at, part)| {
             let content = snapshot.store.blob(&snapshot.ids, part.id, BlobLength::Exactly(part.bytes));
-            content.map_err(|error| {
-                Failure::because(error.code(), format!("can't read the journal in snapshot {id}"), error)
-            })
+            let failure = match content {
+                Ok(content) => return Ok(content),
+                Err(error) => Failure::because(error.code(), format!("can't read the journal in snapshot {id}"), error),
+            };
+            if failure.code() != Code::Damaged {
+                return Err(failure);
+            }
+            self.report_damage();
+            let segments = segments.get_or_insert_with(|| self.read_segments(base).into_iter().flatten().enumerate());
+            let segment = segments.find(|(number, _)| *number == at).and_then(|(_, segment)| segment.ok());
+            segment.filter(|it| snapshot.ids.blob(it) == part.id).map_or_else(|| gap_part(&failure), Ok)
         });
         Ok(StoredInterval {
             parts: Box::new(parts),
@@ -192,6 +215,7 @@ impl<'a> SourceJournal<'a> {
             let part = match part {
                 Err(failure) if failure.code() == Code::Damaged => {
                     chain.damage = Some(failure.chain().join(": "));
+                    self.report_damage();
                     break;
                 }
                 part => part?,
@@ -204,6 +228,13 @@ impl<'a> SourceJournal<'a> {
             }
         }
         Ok(Rc::clone(self.last_chain.borrow_mut().insert(Rc::new(chain))))
+    }
+
+    /// Has the depots check and repair their copies, once.
+    fn report_damage(&self) {
+        if self.reader.is_managed() && !self.reader.is_partial() && !self.has_reported.replace(true) {
+            damage::check(self.client, self.source);
+        }
     }
 
     fn read_segments(&self, base: &ManifestHead) -> Result<Parts<'_>, Failure> {
@@ -228,6 +259,15 @@ impl<'a> SourceJournal<'a> {
     }
 }
 
+/// A part that ends its interval, so that the points before an unreadable one stay recoverable.
+fn gap_part(failure: &Failure) -> Result<Vec<u8>, Failure> {
+    let mut part = Vec::new();
+    Entry::Gap(Gap::new(failure.chain().join(": ")))
+        .encode(&mut part)
+        .map_err(|error| Failure::because(Code::Internal, "can't describe a gap", error))?;
+    Ok(part)
+}
+
 impl History for SourceJournal<'_> {
     fn name(&self) -> String {
         self.reader.manifests().name(self.source)
@@ -247,7 +287,7 @@ impl History for SourceJournal<'_> {
         if let Some(next) = self.reader.manifests().range(self.source, next..=next)?.pop()
             && let Some(record) = self.record(next, base)?
         {
-            return self.absorbed(next, record);
+            return self.absorbed(base, next, record);
         }
         self.loose(base)
     }

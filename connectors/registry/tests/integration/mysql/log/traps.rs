@@ -264,7 +264,6 @@ fn slow_a_purged_reset_or_replaced_log_is_lost() {
             assert!(gap.reason.contains(reason) && gap.is_log_lost == is_lost, "{gap:?}");
         };
         let run = |sql: &str| drop(server.query("cmdb", sql));
-        assert_gap("schema changed", false, &|| run("ALTER TABLE twin ADD w int"));
         assert_gap("another server", true, &|| run("SET GLOBAL server_id = 9"));
         let has_master = server.try_query("mysql", "SHOW MASTER STATUS").is_ok();
         assert_gap("was reset", true, &|| run(if has_master { "RESET MASTER" } else { "RESET BINARY LOGS AND GTIDS" }));

@@ -39,6 +39,8 @@ pub(crate) struct Follower {
     pub(crate) options: FollowOptions,
     pub(crate) reader: Option<Box<dyn LogReader>>,
     pub(crate) entries: Vec<Entry>,
+    /// The entry after a mark, which was read to see whether it is a gap.
+    ahead: Option<Entry>,
     rows: BTreeMap<String, Vec<Row>>,
 }
 
@@ -55,13 +57,13 @@ impl Follower {
         let rows = rows_of(&base);
         let schemas = base.schemas.into_iter().map(|schema| (schema.name.clone(), schema)).collect();
         let options = FollowOptions { source: SOURCE, base: base.facts.position, schemas, resume: None };
-        let mut follower = Self { url: url.into(), options, reader: None, entries: Vec::new(), rows };
+        let mut follower = Self { url: url.into(), options, reader: None, entries: Vec::new(), ahead: None, rows };
         follower.reconnect().unwrap();
         follower
     }
 
     pub(crate) fn reconnect(&mut self) -> Result<(), Gap> {
-        self.reader = None;
+        (self.reader, self.ahead) = (None, None);
         match log_of(&self.url).follow(&self.options).unwrap() {
             Following::Reader(reader) => self.reader = Some(reader),
             Following::Gap(gap) => return Err(gap),
@@ -74,7 +76,8 @@ impl Follower {
     }
 
     pub(crate) fn read(&mut self) -> Entry {
-        let entry = wait::poll(Duration::from_mins(1), || self.reader().next(POLL).unwrap()).unwrap();
+        let next = || self.ahead.take().or_else(|| self.reader().next(POLL).unwrap());
+        let entry = wait::poll(Duration::from_mins(1), next).unwrap();
         match &entry {
             Entry::Change(change) => self.apply(change),
             Entry::Commit(commit) => self.options.resume = Some(commit.position),
@@ -96,7 +99,12 @@ impl Follower {
         self.reader().request_mark().unwrap();
         loop {
             match self.read() {
-                Entry::Mark(mark) => return Ok(mark),
+                Entry::Mark(mark) => {
+                    self.ahead = self.reader().next(Duration::ZERO).unwrap();
+                    if !matches!(self.ahead, Some(Entry::Gap(_))) {
+                        return Ok(mark);
+                    }
+                }
                 Entry::Gap(gap) => return Err(gap),
                 _ => {}
             }

@@ -1,7 +1,6 @@
 //! What the stream does not describe is a gap, and routine maintenance is not.
 
 use strongroom_connector::log::TransactionLog as _;
-use strongroom_journal::Entry;
 use strongroom_testkit::postgres::logical_clusters;
 
 use super::follower::{DEVICES, Follower, SOURCE, log_of};
@@ -28,16 +27,26 @@ fn ddl_opens_a_gap_and_maintenance_does_not() {
         follower.assert_equals_scan();
         drop(follower);
 
+        for statement in [
+            "CREATE PUBLICATION everything FOR ALL TABLES",
+            "TRUNCATE device RESTART IDENTITY",
+            "VACUUM FULL port",
+            "CREATE INDEX ON port (state); COMMENT ON TABLE port IS 'x'; GRANT SELECT ON port TO somebody",
+            "CREATE VIEW seen AS SELECT state FROM port; DROP VIEW seen",
+        ] {
+            let mut follower = Follower::after_snapshot(&url);
+            cluster.psql(&database, &format!("{statement}; INSERT INTO device DEFAULT VALUES"));
+            follower.catch_up().expect(statement);
+            follower.assert_equals_scan();
+        }
+
         for (statement, reason) in [
             ("ALTER TYPE state RENAME VALUE 'up' TO 'on'", "schema changed"),
             ("ALTER TABLE device ADD size int DEFAULT 4", "schema changed"),
             ("ALTER TABLE port ALTER id TYPE int USING id + 1", "schema changed"),
-            ("ALTER TABLE port RENAME TO other; ALTER TABLE other RENAME TO port", "schema changed"),
+            ("ALTER TABLE port RENAME TO other; DELETE FROM other; ALTER TABLE other RENAME TO port", "schema changed"),
             ("CREATE TABLE brief AS SELECT 1; DROP TABLE brief", "schema changed"),
-            ("CREATE PUBLICATION everything FOR ALL TABLES", "schema changed"),
-            ("TRUNCATE device RESTART IDENTITY", "schema changed"),
-            ("VACUUM FULL port", "rewritten or altered (public.port)"),
-            ("ALTER TABLE port SET UNLOGGED; DELETE FROM port; ALTER TABLE port SET LOGGED", "rewritten"),
+            ("ALTER TABLE port SET UNLOGGED; DELETE FROM port; ALTER TABLE port SET LOGGED", "public.port"),
             (r"INSERT INTO device (name) VALUES (E'\x81')", "Unicode (public.device)"),
             ("DROP TABLE port", "schema changed"),
         ] {
@@ -82,7 +91,7 @@ fn slow_an_oversized_row_is_a_gap_unless_its_class_is_excluded() {
         let database = cluster.database("oversized", &format!("{DEVICES} CREATE TABLE file (content text)"));
         let mut follower = Follower::start(&cluster.url(&database));
         cluster.psql(&database, "INSERT INTO file VALUES (repeat(repeat('x', 1024), 50000)); DELETE FROM device");
-        assert!(matches!(follower.read(), Entry::Gap(gap) if gap.reason.contains("too large")));
+        assert!(follower.catch_up().unwrap_err().reason.contains("too large"));
         follower.options.schemas.remove("public.file");
         follower.reconnect().unwrap();
         follower.catch_up().unwrap();

@@ -125,10 +125,9 @@ fn transactions_are_aligned_with_the_snapshot_by_id() {
 
         let mut follower = Follower::after_snapshot(&cluster.url(&database));
         follower.reader().request_mark().unwrap();
-        let [begin, _, _] = [(); 3].map(|()| follower.read());
-        let early_mark = follower.reader().next(POLL * 6);
+        let early = follower.reader().next(POLL * 6);
         cluster.psql(&database, &format!("SELECT pg_cancel_backend(pid) {waiter}"));
-        assert_eq!((begin, early_mark.unwrap()), (Entry::Begin(TransactionId::Xid(xid)), None));
+        assert_eq!((early.unwrap(), follower.read()), (None, Entry::Begin(TransactionId::Xid(xid))));
         assert!(waiting.finish());
 
         // An open transaction delays nothing, and a mark covers commits that are not flushed yet.
