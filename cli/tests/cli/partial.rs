@@ -10,6 +10,7 @@ mod reverts;
 mod row_identity;
 mod side_effects;
 mod type_changes;
+mod undrop;
 
 use rusqlite::Connection;
 use serde_json::Value;

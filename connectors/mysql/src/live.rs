@@ -10,6 +10,7 @@ mod keyless;
 mod names;
 mod referrers;
 mod stamps;
+mod undrop;
 mod update;
 
 use std::collections::BTreeMap;
@@ -20,8 +21,9 @@ use strongroom_connector::live::{
     TransactionMark,
 };
 use strongroom_connector::row::{Row, Value, key_columns};
-use strongroom_connector::source::{Finding, RowConsumer, RowWriter, SourceError};
+use strongroom_connector::source::{Finding, NativeBlob, RowConsumer, RowWriter, SourceError};
 use strongroom_connector::target::FeedRecord;
+use strongroom_connector::undrop::{Dropped, Script, Statement};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, Encoded};
 
@@ -30,7 +32,7 @@ use crate::endpoint::Endpoint;
 use crate::failure::{Failure, Side, number};
 use crate::options::MysqlOptions;
 use crate::rows::{self, Inserter, Literals, malformed};
-use crate::session::Session;
+use crate::session::{Session, VALUE_SETTINGS};
 use crate::values::Bytes;
 use crate::{counters, marker, quote, staged};
 
@@ -52,11 +54,7 @@ impl LiveTarget for MysqlLive {
         let mut session = Session::open(&self.endpoint, Side::Target)?;
         session.set_lock_wait(self.lock_wait)?;
         session.execute("SET foreign_key_checks = 1, unique_checks = 1")?;
-        let tables = catalog::describe(&mut session, &self.endpoint.database)?.into_iter().filter(Table::is_table);
-        let tables = tables
-            .filter(|table| !staged::is_staged(&table.name))
-            .map(|table| (quote::class_of(&table.name), table))
-            .collect();
+        let tables = read_tables(&mut session, &self.endpoint)?;
         Ok(Box::new(MysqlSession {
             spellings: names::Spellings::read(&mut session)?,
             session,
@@ -71,6 +69,13 @@ impl LiveTarget for MysqlLive {
     fn place(&self) -> String {
         self.endpoint.location()
     }
+}
+
+/// The tables of the database, by class.
+fn read_tables(session: &mut Session, endpoint: &Endpoint) -> Result<BTreeMap<String, Table>, SourceError> {
+    let tables = catalog::describe(session, &endpoint.database)?.into_iter().filter(Table::is_table);
+    let tables = tables.filter(|table| !staged::is_staged(&table.name));
+    Ok(tables.map(|table| (quote::class_of(&table.name), table)).collect())
 }
 
 struct MysqlSession {
@@ -252,6 +257,23 @@ impl LiveSession for MysqlSession {
             }
         }
         Ok(())
+    }
+
+    fn undrop_script(&mut self, blobs: &[NativeBlob], dropped: &[Dropped]) -> Result<Option<Script>, SourceError> {
+        undrop::script(self, blobs, dropped).map(Some)
+    }
+
+    fn define(&mut self, statement: &Statement) -> Result<Option<String>, SourceError> {
+        marker::refuse(&mut self.session, &self.endpoint)?;
+        let refusal = self.session.attempt(&statement.sql)?;
+        self.session.execute(format!("{VALUE_SETTINGS}, foreign_key_checks = 1"))?;
+        self.tables = read_tables(&mut self.session, &self.endpoint)?;
+        (self.spellings, self.incoming) = (names::Spellings::read(&mut self.session)?, None);
+        Ok(refusal)
+    }
+
+    fn defines_in_transaction(&self) -> bool {
+        false
     }
 
     /// `AUTO_INCREMENT` counters advance by themselves; MariaDB's sequences do not.

@@ -139,3 +139,11 @@ fn is_conversion(error: &Error) -> bool {
     let text = error.to_string();
     text.starts_with("error deserializing") || text.starts_with("error parsing response")
 }
+
+/// The server's message, without the connection's address.
+pub(crate) fn reason(error: SourceError) -> String {
+    match error {
+        SourceError::Engine { message, .. } => message,
+        other => other.to_string(),
+    }
+}

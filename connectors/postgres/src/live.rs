@@ -22,8 +22,9 @@ use strongroom_connector::live::{
     TransactionMark,
 };
 use strongroom_connector::row::{Row, Value, key_columns};
-use strongroom_connector::source::{Finding, RowConsumer, RowWriter, SourceError};
+use strongroom_connector::source::{Finding, NativeBlob, RowConsumer, RowWriter, SourceError};
 use strongroom_connector::target::FeedRecord;
+use strongroom_connector::undrop::{Dropped, Script, Statement};
 use strongroom_core::codec::Malformed;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
@@ -31,13 +32,14 @@ use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, Encoded};
 
 use super::copy::RowParser;
 use super::endpoint::Endpoint;
-use super::failure::Side;
+use super::failure::{self, Side};
 use super::marker;
 use super::names::{parse_class_name, qualified};
 use super::options::PostgresOptions;
 use super::session::Session;
 use crate::encoding::raw_encoding;
 use crate::large_objects::LARGE_OBJECT_CLASS;
+use crate::target::undrop;
 use crate::text_format::RowFormat;
 
 /// What is noted as committed must survive a loss of power, whatever the login or the database is set to.
@@ -56,6 +58,9 @@ const APPLICATION_PATH: &str = "SELECT pg_catalog.set_config('search_path', pg_c
 
 /// The search path under which the server qualifies every name.
 const CATALOG_PATH: &str = "SET LOCAL search_path TO ''";
+
+/// What the statements of a schema dump assume.
+const DUMP_SETTINGS: &str = "SET LOCAL check_function_bodies TO off; SET LOCAL default_tablespace TO ''";
 
 /// A PostgreSQL database in use.
 #[derive(Clone, Debug)]
@@ -258,6 +263,24 @@ impl LiveSession for PostgresSession {
         self.rejection = None;
         let done = update::update_many(&mut self.session, &class.schema, columns, updates);
         done.map_err(|error| self.note_rejection(error).about(&class.schema.name))
+    }
+
+    fn undrop_script(&mut self, blobs: &[NativeBlob], dropped: &[Dropped]) -> Result<Option<Script>, SourceError> {
+        undrop::script(&mut self.session, blobs, dropped).map(Some)
+    }
+
+    fn define(&mut self, statement: &Statement) -> Result<Option<String>, SourceError> {
+        self.session.batch(&format!("SAVEPOINT definition; {CATALOG_PATH}; {DUMP_SETTINGS}"))?;
+        let refusal = match self.session.try_batch(&statement.sql) {
+            Ok(()) => None,
+            Err(refusal) if refusal.state.is_some() => {
+                self.session.batch("ROLLBACK TO definition")?;
+                Some(failure::reason(refusal.error))
+            }
+            Err(refusal) => return Err(refusal.error),
+        };
+        self.session.batch(&format!("RELEASE definition; {APPLICATION_PATH}"))?;
+        Ok(refusal)
     }
 
     fn advance(&mut self, class: &LiveClass, rows: &[&Row]) -> Result<Vec<Finding>, SourceError> {

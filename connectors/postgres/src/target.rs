@@ -53,6 +53,7 @@ mod statement;
 mod statistics;
 mod step;
 mod table;
+pub(crate) mod undrop;
 
 pub(crate) use compare::is_about_access;
 pub use ddl::{Entry as DdlEntry, entries as ddl_entries};

@@ -8,6 +8,7 @@
 
 mod affinity;
 mod describe;
+mod undrop;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,8 +20,9 @@ use strongroom_connector::live::{
     Change, Fate, Intent, LiveClass, LiveSession, LiveTarget, Lookup, Referrer, TransactionMark,
 };
 use strongroom_connector::row::{Row, Value, key_columns};
-use strongroom_connector::source::{Finding, RowConsumer, RowWriter, SourceError};
+use strongroom_connector::source::{Finding, NativeBlob, RowConsumer, RowWriter, SourceError};
 use strongroom_connector::target::FeedRecord;
+use strongroom_connector::undrop::{Dropped, Script, Statement};
 use strongroom_core::codec::Malformed;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
@@ -202,6 +204,22 @@ impl LiveSession for SqliteSession {
         };
         let (class, address) = with_address(class, name, Codec::Dynamic);
         delete_by_address(self, &class, address, rows, ids)
+    }
+
+    fn undrop_script(&mut self, blobs: &[NativeBlob], dropped: &[Dropped]) -> Result<Option<Script>, SourceError> {
+        let existing = undrop::existing(&self.connection).map_err(|error| live_failed(&self.shown, error))?;
+        undrop::script(blobs, dropped, &existing).map(Some)
+    }
+
+    fn define(&mut self, statement: &Statement) -> Result<Option<String>, SourceError> {
+        // The application's triggers must not see the update that stores a new column's NULLs.
+        let fires = self.connection.db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER);
+        self.silence()?;
+        let defined = fires.and_then(|fires| {
+            let refusal = undrop::define(&self.connection, statement)?;
+            self.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, fires).map(|_| refusal)
+        });
+        defined.map_err(|error| live_failed(&self.shown, error))
     }
 
     fn advance(&mut self, _class: &LiveClass, _rows: &[&Row]) -> Result<Vec<Finding>, SourceError> {

@@ -159,7 +159,7 @@ fn anomalies(found: &Incident) -> Markup {
     html! { @for it in &found.anomalies { p.sentence {
         strong { (it) }
         @match it.kind {
-            AnomalyKind::Dropped => ". A revert can't bring a class back; restore the snapshot before it.",
+            AnomalyKind::Dropped => ". A revert can't bring it back; `strongroom status` prints the restore that does.",
             AnomalyKind::Stale => ". Check the jobs that update the source.",
             AnomalyKind::DamagedAgain => ". Stop the job that damages them before you repair them again.",
             _ => {},

@@ -38,3 +38,5 @@ pub mod cache;
 pub mod tree_builder;
 pub mod restore;
 pub mod export;
+#[doc(hidden)]
+pub mod version_order;

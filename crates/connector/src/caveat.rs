@@ -30,10 +30,12 @@ pub enum Caveat {
     ReopensAccess,
     /// A record restore or a revert does not take back these changes of its interval.
     LeftAlone,
+    /// A record restore re-creates a dropped table or column, or its undo drops that again.
+    ChangesDefinition,
 }
 
 impl Caveat {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::NotConfirmed,
         Self::NotCaptured,
         Self::Adapted,
@@ -41,6 +43,7 @@ impl Caveat {
         Self::NotCompared,
         Self::ReopensAccess,
         Self::LeftAlone,
+        Self::ChangesDefinition,
     ];
 
     /// The start of the message. Manifests store it, so it must not change.
@@ -53,6 +56,7 @@ impl Caveat {
             Self::NotCompared => "not compared",
             Self::ReopensAccess => "reopens access",
             Self::LeftAlone => "left alone",
+            Self::ChangesDefinition => "definition",
         }
     }
 

@@ -23,6 +23,10 @@ pub mod target;
 pub mod live;
 #[doc(hidden)]
 pub mod keyless;
+#[doc(hidden)]
+pub mod undrop;
+#[doc(hidden)]
+pub mod sql_text;
 pub mod sandbox;
 pub mod dump;
 pub mod export;

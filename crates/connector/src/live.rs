@@ -14,8 +14,9 @@ use strongroom_core::record::{ClassSchema, Column, ColumnId};
 
 use crate::assigned_ids::{IdLogSlot, IdMap, Namesake};
 use crate::row::{Row, Value};
-use crate::source::{Finding, RowConsumer, SourceError};
+use crate::source::{Finding, NativeBlob, RowConsumer, SourceError};
 use crate::target::ClassReader;
+use crate::undrop::{Dropped, Script, Statement};
 
 /// A unique key of a table, its primary key among them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -458,6 +459,24 @@ pub trait LiveSession {
     #[doc(hidden)]
     fn can_look_up(&self, _column: &str, _value: &str) -> bool {
         self.is_atomic()
+    }
+
+    /// The statements that re-create tables and columns from a snapshot's definitions. `None` if the engine can't.
+    #[doc(hidden)]
+    fn undrop_script(&mut self, _blobs: &[NativeBlob], _dropped: &[Dropped]) -> Result<Option<Script>, SourceError> {
+        Ok(None)
+    }
+
+    /// Runs a statement of such a script. If the server refuses it, this returns the reason and the session goes on.
+    #[doc(hidden)]
+    fn define(&mut self, _statement: &Statement) -> Result<Option<String>, SourceError> {
+        Ok(Some("the target's definitions can't be changed".to_owned()))
+    }
+
+    /// Whether [`Self::define`] runs in the transaction. Otherwise it must be called outside of one.
+    #[doc(hidden)]
+    fn defines_in_transaction(&self) -> bool {
+        true
     }
 
     /// Sets the same columns in several distinct rows. The result, and the report of a failure, are those of calling

@@ -356,7 +356,7 @@ pub(super) fn report(output: &Output, report: &PartialReport, to: &str, has_hook
             target: &about.target,
             root_equal: equal,
             verdict_equal: equal,
-            published: carried.records_written > 0,
+            published: carried.has_written(),
             records_written: carried.records_written,
             references_broken: plan.references_broken,
             catalog_differences: [],
@@ -385,12 +385,7 @@ fn show_result(output: &Output, report: &PartialReport, to: &str, revert: Option
         Some(range) if range.reapply => ("Reapplied the changes of", "in"),
         Some(_) => ("Reverted", "in"),
     };
-    if carried.records_written == 0 {
-        let is_incomplete = carried.plan.findings.iter().any(|it| it.severity == Severity::Incomplete);
-        let why =
-            if counts.skipped > 0 || is_incomplete { "all changes were skipped" } else { "there is nothing to change" };
-        output.result(format!("Nothing was written: {why}."));
-    } else {
+    if carried.has_written() {
         output.result(format!(
             "{verb} {} {place} {}, in {}: {} created, {} overwritten, {} deleted.",
             text::plural(carried.records_written, "record", "records"),
@@ -401,6 +396,11 @@ fn show_result(output: &Output, report: &PartialReport, to: &str, revert: Option
             text::count(counts.delete),
         ));
         output.say(format!("Undo it with: strongroom restore --undo {} --to {to}", text::short(restore)));
+    } else {
+        let is_incomplete = carried.plan.findings.iter().any(|it| it.severity == Severity::Incomplete);
+        let why =
+            if counts.skipped > 0 || is_incomplete { "all changes were skipped" } else { "there is nothing to change" };
+        output.result(format!("Nothing was written: {why}."));
     }
 }
 

@@ -80,9 +80,9 @@ mod slow {
             it.database.query("cmdb", "DROP TABLE device");
             wait_for(&it.place, "a suspect snapshot", || it.run("status").out.contains("is suspect"));
             let status = it.run("status").out;
-            let command = status.split('`').find_map(|it| it.strip_prefix("strongroom restore ")).unwrap();
-            it.run(&format!("restore {}", command.replace("URL", &it.database.url("back")))).done();
-            assert_eq!(it.database.query("back", "SELECT count(*) FROM device").trim(), "201");
+            let command = status.split("strongroom restore ").nth(1).unwrap().split(" --to ").next().unwrap();
+            it.run(&format!("restore {command} --to {}", it.database.url("cmdb"))).done();
+            assert_eq!(it.database.query("cmdb", "SELECT count(*) FROM device").trim(), "201");
             assert!(status.contains("1, the last from"), "{status}");
 
             // The agent saves its recovery point four times per RPO.

@@ -99,7 +99,7 @@ pub(crate) fn with_collations(sql: &[u8], map: &mut dyn FnMut(&str) -> Option<St
 }
 
 /// The identifiers that a view may select from.
-pub(super) fn relation_names(sql: &[u8]) -> Vec<String> {
+pub(crate) fn relation_names(sql: &[u8]) -> Vec<String> {
     let tokens = tokens(sql);
     let named = tokens.iter().enumerate().filter(|(at, token)| {
         let before = |distance: usize| at.checked_sub(distance).and_then(|at| tokens.get(at));

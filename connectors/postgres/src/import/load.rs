@@ -11,6 +11,7 @@ use tokio_postgres::types::Type;
 use super::script::{Item, Script};
 use crate::Endpoint;
 use crate::failure::Side;
+use crate::failure::reason;
 use crate::names::{literal, quoted};
 use crate::sandbox::create_named_login;
 use crate::session::Session;
@@ -68,14 +69,6 @@ fn create_database(admin: &Endpoint, metadata: &SourceMetadata, encoding: &str) 
     // The capture must see all rows of tables that force row-level security on their owner.
     server.batch(&format!("ALTER ROLE {LOGIN} BYPASSRLS"))?;
     Ok(has_locale)
-}
-
-/// The server's message without the sandbox's address.
-fn reason(error: SourceError) -> String {
-    match error {
-        SourceError::Engine { message, .. } => message,
-        other => other.to_string(),
-    }
 }
 
 struct Loader {

@@ -11,17 +11,17 @@ use super::statement::{Failed, Fallback, Runner, Statement};
 use crate::session::Session;
 
 /// A `CREATE TABLE` statement as `pg_dump` writes it.
-struct CreateTable<'a> {
-    name: &'a str,
+pub(super) struct CreateTable<'a> {
+    pub(super) name: &'a str,
     /// What precedes the list of columns and constraints.
     head: &'a str,
-    elements: Vec<&'a str>,
+    pub(super) elements: Vec<&'a str>,
     /// What follows it: inheritance, partitioning, storage parameters.
-    tail: &'a str,
+    pub(super) tail: &'a str,
 }
 
 impl<'a> CreateTable<'a> {
-    fn parse(sql: &'a str) -> Option<Self> {
+    pub(super) fn parse(sql: &'a str) -> Option<Self> {
         let mut lexer = Lexer::new(sql);
         lexer.take("CREATE").then_some(())?;
         lexer.take("UNLOGGED");
@@ -52,7 +52,7 @@ impl<'a> CreateTable<'a> {
 }
 
 /// The tokens outside parentheses and brackets, and closing ones that have no opening one.
-fn outermost<'t, 'a>(tokens: &'t [Token<'a>]) -> impl Iterator<Item = &'t Token<'a>> {
+pub(super) fn outermost<'t, 'a>(tokens: &'t [Token<'a>]) -> impl Iterator<Item = &'t Token<'a>> {
     let mut depth = 0_usize;
     tokens.iter().filter(move |token| {
         let is_outermost = depth == 0;

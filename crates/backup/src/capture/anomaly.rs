@@ -25,6 +25,7 @@ mod stale;
 mod state;
 mod class;
 mod connected;
+mod drops;
 mod detector;
 
 pub use detector::Detection;

@@ -200,6 +200,9 @@ impl fmt::Display for Anomaly {
         let field = shown(self.field.as_deref().unwrap_or_default());
         match self.kind {
             AnomalyKind::Emptied | AnomalyKind::Deleted => write!(f, ": {records} of {total} deleted"),
+            AnomalyKind::Dropped if self.field.is_some() => {
+                write!(f, ": the column {field} was dropped with its values in {records} of {total}")
+            }
             AnomalyKind::Dropped => write!(f, ": the class was dropped with its {records} records"),
             AnomalyKind::SoftDeleted => write!(f, ": {records} of {total} marked as deleted"),
             AnomalyKind::Replaced => write!(f, ": {records} of {total} deleted and replaced by new records"),

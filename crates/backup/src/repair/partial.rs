@@ -49,6 +49,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 mod undo;
+mod undrop;
 mod full_class;
 mod erased_rows;
 
@@ -72,3 +73,5 @@ pub use safety::{Outcome, SafetyCopy, SafetyVault, SavedRecord};
 pub use session::CachedSession;
 pub use tiers::deferred_classes;
 pub use undo::FromSafetyCopy;
+#[doc(hidden)]
+pub use undrop::{Undrop, has_table_definitions};

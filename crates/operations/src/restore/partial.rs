@@ -5,7 +5,7 @@ mod compat;
 use std::sync::Arc;
 
 use strongroom_backup::repair::changeset::ChangeFilter;
-use strongroom_backup::repair::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
+use strongroom_backup::repair::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy, Undrop};
 use strongroom_backup::snapshot::view::{SnapshotView, ViewError, parse_key};
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -150,6 +150,13 @@ fn restore_from(
     let rules = run.profile.as_ref().map(|profile| profile.references.clone()).unwrap_or_default();
     let later = Later { reader, head };
     let aftermath = Aftermath::read(client, reader, &run.snapshot, &asked, &options.to);
+    let undrop = if adaptation.new_keys || asked.classes.is_empty() {
+        None
+    } else {
+        let rules = run.profile.as_ref().map(|it| it.records.as_slice()).unwrap_or_default();
+        let found = Undrop::find(&view, &asked.classes, &filter, rules, options.to.live(client)?.as_ref());
+        session::advised(found, format!("can't plan the restore into {}", options.to.shown(client)?))?
+    };
     let request = FromSnapshot::new(&view, newest.as_ref(), &rules, asked, policy);
     let request = request.and_then(|it| it.with_profile(run.profile.as_ref()));
     let request = request.attempt(|| "can't resolve the snapshot's references")?;
@@ -161,7 +168,7 @@ fn restore_from(
     let request = request.with_finding(reader.journal_hint(client, &run.snapshot));
     let request = request.with_erasures(run.eraser.as_deref(), head.sequence);
     let request = request.with_default_policy(options.on_conflict.is_none());
-    let request = aftermath.apply(request);
+    let request = aftermath.apply(request.with_undrop(undrop));
     let mut details = options.details();
     details.extend(adaptation.details().chain(narrowing.request(&[]).details()));
     run.run(&request, details, options.is_plan_only, approve)

@@ -174,7 +174,7 @@ impl Run<'_> {
         let carried = advised(carried, format!("the restore into {} failed", self.about.target));
         let carried = carried.map_err(|failure| self.explained(failure, undo));
         let took = self.client.clock.monotonic().since(began);
-        if !carried.as_ref().is_ok_and(|carried| carried.records_written == 0) {
+        if carried.as_ref().map_or(true, Carried::has_written) {
             let failure = carried.as_ref().err().map(Failure::code);
             if let Ok(carried) = &carried {
                 let watch = audit::Watch { restore: undoes.unwrap_or(restore), source, ids: self.ids };
@@ -223,7 +223,7 @@ impl Run<'_> {
     }
 }
 
-fn advised<T>(result: Result<T, PartialError>, what: String) -> Result<T, Failure> {
+pub(super) fn advised<T>(result: Result<T, PartialError>, what: String) -> Result<T, Failure> {
     let advice = result.as_ref().err().and_then(error_advice);
     result.attempt(|| what).map_err(|failure| advice.into_iter().fold(failure, Failure::advise))
 }

@@ -31,6 +31,9 @@ fn outline(subject: &Subject, plan: &Plan) -> Vec<String> {
     let totals = [Action::Create, Action::Overwrite, Action::Delete].map(|it| (it.word(), plan.count(it)));
     let mut left: u64 = totals.iter().map(|(_, count)| count).sum();
     let mut lines = vec![totals.map(|(verb, count)| format!("{} to {verb}", text::count(count))).join(", ")];
+    lines.extend(
+        plan.definition_changes().map(|it| text::shown(it.message.split(", with: ").next().unwrap_or_default())),
+    );
     let mut bytes = 0;
     for (record, name) in plan.records.iter().zip(subject.names(plan)).filter(|(it, _)| it.action.is_change()) {
         let written = plan.fields(&record.triple).into_iter().filter(|it| it.wanted != it.live);
@@ -162,7 +165,8 @@ impl<'a> SnapshotRun<'a> {
         };
         run.run(&|subject, plan| {
             let is_approved = approve(subject, plan)?;
-            if is_approved && !self.is_authorized && !plan.written_classes().is_empty() {
+            let writes = !plan.written_classes().is_empty() || plan.changes_definitions();
+            if is_approved && !self.is_authorized && writes {
                 session::require_possible(plan)?;
                 let writes = Some(Writes([Action::Create, Action::Overwrite, Action::Delete].map(|it| plan.count(it))));
                 let live = LiveRestore { reader, snapshot, details: details.clone(), writes };

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strongroom_backup::repair::partial::{FromSafetyCopy, OnConflict, Outcome, PartialError, Policy};
+use strongroom_backup::repair::partial::{FromSafetyCopy, OnConflict, Outcome, PartialError, Policy, Undrop};
 use strongroom_core::digest::{IdFunctions, IdKey};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
@@ -59,7 +59,7 @@ pub fn undo(
     let vault = Vault::open(client, options.is_plan_only)?;
     let ids = IdFunctions::new(vault.profile(), &IdKey::from_bytes(key));
     let target = vault.target(options.to, client, &ids)?;
-    let (mut copy, context) =
+    let (mut copy, mut context) =
         vault.copies().load_with_context(restore).attempt(what).map_err(|failure| match failure.code() {
             Code::NotFound => failure.advise("Give the id that the restore printed, on the host where it ran."),
             _ => failure,
@@ -76,7 +76,15 @@ pub fn undo(
     if let Some(eraser) = &eraser {
         eraser.apply_to_copy(&mut copy).attempt(what)?;
     }
-    let (changed, blocked) = session::rules(options.on_conflict, OnConflict::Skip);
+    context.undrop = context.undrop.take().map(Undrop::reversed);
+    // A record can't be skipped if its table or column is dropped.
+    let is_dropping = context.undrop.as_ref().is_some_and(Undrop::is_undo);
+    if is_dropping && options.on_conflict == Some(ConflictRule::Skip) {
+        let failure = Failure::new(Code::Usage, "this undo drops a table or column, so it can't skip records");
+        return Err(failure.advise("Leave --on-conflict out to see the conflicts, or use --on-conflict overwrite."));
+    }
+    let default = if is_dropping { OnConflict::Stop } else { OnConflict::Skip };
+    let (changed, blocked) = session::rules(options.on_conflict, default);
     let policy = Policy { changed, blocked, remake: false, overwrite_needed: true };
     let shown = options.to.shown(client)?;
     let run = Run {

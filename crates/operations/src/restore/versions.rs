@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use strongroom_backup::snapshot::profile::profile_of;
+use strongroom_backup::snapshot::version_order::compare;
 use strongroom_backup::snapshot::view::ViewError;
 use strongroom_connector::live::{Intent, LiveTarget};
 use strongroom_connector::source::SourceError;
@@ -242,31 +243,6 @@ fn add(versions: &mut Versions, table: &VersionTable, schema: &ClassSchema, reco
     {
         versions.insert(name, version);
     }
-}
-
-/// Orders versions and names of migrations. `1.9-rc1` comes before `1.9`, which equals `1.9.0`.
-fn compare(a: &str, b: &str) -> Ordering {
-    let [a, b] = [a, b].map(|version| {
-        let rest = version.trim_start_matches(|it: char| it.is_ascii_digit() || it == '.');
-        let number = version.strip_suffix(rest).unwrap_or_default().trim_end_matches('.').trim_end_matches(".0");
-        let label = rest.trim_start_matches('-').to_ascii_lowercase();
-        let is_release = !["alpha", "beta", "dev", "pre", "rc", "snapshot"].iter().any(|it| label.starts_with(it));
-        (natural(number), is_release, natural(rest))
-    });
-    a.cmp(&b)
-}
-
-/// A key that orders runs of digits by their value: `3.9` before `3.10`.
-fn natural(version: &str) -> Vec<(usize, &[u8])> {
-    let runs = version.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
-    runs.map(|mut run| {
-        let is_number = run.first().is_some_and(u8::is_ascii_digit);
-        while let [b'0', rest @ ..] = run {
-            run = rest;
-        }
-        (if is_number { run.len() } else { 0 }, run)
-    })
-    .collect()
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use crate::snapshot::view::ViewError;
 const SAMPLE_LEAVES: usize = 32;
 
 /// Keys that are kept for each measure, to recognise a repair later.
-const KEYS_MAX: usize = 128;
+pub(super) const KEYS_MAX: usize = 128;
 
 /// The records that one measure counts.
 #[derive(Default)]

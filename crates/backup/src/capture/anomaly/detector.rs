@@ -12,6 +12,7 @@ use strongroom_core::time::WallTime;
 use super::class::ClassCheck;
 use super::connected::revise;
 use super::count::ClassPair;
+use super::drops::{dropped_columns, is_upgrade};
 use super::history::{History, Measure, Period};
 use super::judge::{Judge, Judgement};
 use super::references::BrokenReferences;
@@ -23,6 +24,7 @@ use super::threshold::{Check, Coverage, Limit, Threshold};
 use super::{CachedClass, CachedSnapshot};
 use crate::capture::checkpoint::{Checkpoint, CheckpointClass};
 use crate::capture::comparison::{Anomaly, AnomalyKind, Comparison};
+use crate::repair::partial::has_table_definitions;
 use crate::snapshot::cache::SnapshotCache;
 use crate::snapshot::profile::{AppliedProfile, OmittedColumns};
 use crate::snapshot::spill::SpillArea;
@@ -168,10 +170,54 @@ impl Detector<'_> {
         for entry in input.new.classes.iter().filter(|entry| input.has_changed(entry)) {
             self.check_class(&entry.name, entry.records);
         }
+        let is_upgrade = input.old.is_some_and(|old| is_upgrade(old, input.new));
+        let has_tables = has_table_definitions(input.new);
+        for name in self.new.keys().filter(|_| has_tables && !is_upgrade) {
+            self.check_columns(name);
+        }
         let present: BTreeSet<&String> = input.new.classes.iter().map(|entry| &entry.name).collect();
         for name in checkpoint.classes.keys().filter(|it| !present.contains(it) && !checkpoint.left_out.contains(*it)) {
-            if !self.is_renamed(name) {
+            if is_upgrade {
+                self.comparison.removed += input.before(name).map_or(0, |before| before.records);
+            } else if !self.is_renamed(name) {
                 self.check_class(name, 0);
+                if has_tables {
+                    self.report_drop(name);
+                }
+            }
+        }
+    }
+
+    /// Whether a restore since the previous backup wrote to a class. The undo of an undrop drops it on purpose.
+    fn is_restored(&self, class: &str) -> bool {
+        self.restores.iter().any(|restore| restore.wrote(self.input.ids, class))
+    }
+
+    /// Reports a dropped class that is too small for the thresholds.
+    fn report_drop(&mut self, name: &str) {
+        let Some(before) = self.input.before(name).filter(|before| before.records > 0) else { return };
+        let is_checked = matches!(self.input.rules(name).limit(Check::Removed, None), None | Some(Limit::Share { .. }));
+        if is_checked && !self.is_restored(name) && self.comparison.anomalies.iter().all(|it| it.class != name) {
+            let anomaly = Anomaly::new(AnomalyKind::Dropped, name, before.records, before.records);
+            self.report(anomaly, Evidence::Root(before.root));
+        }
+    }
+
+    fn check_columns(&mut self, name: &str) {
+        let (input, rules) = (self.input, self.input.rules(name));
+        let Some((old, new)) = self.old.get(name).zip(self.new.get(name)) else { return };
+        if !new.entry().captured || self.is_restored(name) {
+            return;
+        }
+        match dropped_columns(input.ids, [old, new], input.new, &rules) {
+            Ok(columns) => {
+                for (anomaly, sample) in columns {
+                    self.report(anomaly, Evidence::Records(sample));
+                }
+            }
+            Err(error) => {
+                let message = format!("its dropped columns were not checked: in the agent's cache, {error}");
+                self.warnings.push(Finding::warning(name, message));
             }
         }
     }
@@ -276,8 +322,7 @@ impl Detector<'_> {
         let history = self.state.history.get(name).unwrap_or(&empty);
         let judge = Judge { rules, history, period: self.period, total: before.records };
         let is_large = judge.limit(&measure).is_some() || lost >= PROFILE_RECORDS_MIN && lost > records;
-        let is_restored = self.restores.iter().any(|restore| restore.wrote(self.input.ids, name));
-        if is_large && !is_restored && judge.judge(&measure, lost) == Judgement::Suspect {
+        if is_large && !self.is_restored(name) && judge.judge(&measure, lost) == Judgement::Suspect {
             self.finding.counts.insert(name.to_owned(), vec![(measure, lost)]);
             self.report(Anomaly::new(kind, name, lost, before.records), Evidence::Root(before.root));
         }

@@ -93,6 +93,16 @@ impl Sample {
         })
     }
 
+    /// Some of the records that had a value in a dropped column.
+    pub(super) fn of_column(
+        ids: &IdFunctions,
+        classes: [&CachedClass<'_>; 2],
+        field: FieldName,
+        keys: Vec<Vec<u8>>,
+    ) -> Result<Self, ViewError> {
+        Ok(Self { is_connected: false, ..Self::connected(ids, classes, AnomalyKind::Blanked, vec![field], keys)? })
+    }
+
     /// Stops watching a record whose change was intended. `row` is its newest state.
     pub(super) fn forget(&mut self, ids: &IdFunctions, class: &CachedClass<'_>, key: &[u8], row: &Row) {
         self.items.retain(|item| item.key != key);

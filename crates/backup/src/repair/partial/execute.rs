@@ -22,6 +22,7 @@ use super::request::{RestoreContext, RestoreRequest};
 use super::safety::{Outcome, SafetyCopy, SafetyVault, SavedRecord};
 use super::session::{CachedSession, advance};
 use super::triggers::silence;
+use super::undrop;
 use super::unenforced::dangling_referrers;
 use super::write::{ReadBack, batches, read_back, write_batch};
 use crate::snapshot::progress::Progress;
@@ -81,10 +82,18 @@ pub struct Carried {
 }
 
 impl Carried {
+    /// Whether the target has changed.
+    #[doc(hidden)]
+    pub fn has_written(&self) -> bool {
+        self.records_written > 0 || self.plan.changes_definitions()
+    }
+
     /// The plan's warnings, such as those about related records that stay missing, and the findings of the run.
     pub fn all_findings(&self) -> Vec<Finding> {
-        let is_repeated =
-            |it: &&Finding| it.severity != Severity::Info || Caveat::of(&it.message) == Some(Caveat::LeftAlone);
+        let is_repeated = |it: &&Finding| {
+            it.severity != Severity::Info
+                || matches!(Caveat::of(&it.message), Some(Caveat::LeftAlone | Caveat::ChangesDefinition))
+        };
         self.plan.findings.iter().filter(is_repeated).chain(&self.findings).cloned().collect()
     }
 }
@@ -95,7 +104,7 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
         return Err(PartialError::Stopped);
     }
     (job.observer)(PartialStep::Begin)?;
-    let mut session = job.target.connect()?;
+    let mut session = undrop::connect(job.intention, job.target)?;
     session.begin(Intent::Write, &job.intention.whole())?;
     (job.observer)(PartialStep::Read)?;
     let mut cached = CachedSession::new(session.as_mut(), job.ids, job.progress);
@@ -123,7 +132,7 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
     plan.findings.retain(|it| !findings.contains(it));
     findings.extend(move_sequences(session.as_mut(), &plan)?);
     let mut records_written = saved.len() as u64;
-    if saved.is_empty() {
+    if saved.is_empty() && context.undrop.is_none() {
         session.roll_back()?;
         return Ok(Carried { plan, records_written, findings });
     }
@@ -153,6 +162,8 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
             drop(job.vault.note(job.restore, Outcome::Gone));
             return Err(error.into());
         }
+    } else {
+        findings.extend(session.commit_report().findings);
     }
     findings.extend(noted(job).err());
     Ok(Carried { plan, records_written, findings })

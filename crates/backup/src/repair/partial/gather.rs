@@ -28,6 +28,7 @@ use super::request::{Asked, Gathered, Known, RestoreContext, RestoreRequest, ove
 use super::selection::{Erasures, Inputs, Selection};
 use super::session::CachedSession;
 use super::snapshot::{KeyedRows, Rows, SnapshotRows};
+use super::undrop::Undrop;
 use super::unique_rules::duplicates;
 use crate::repair::changeset::{ChangeFilter, ChangeSet, overlaps};
 use crate::repair::events::{Events, Remainder};
@@ -112,6 +113,14 @@ where
             ..RestoreContext::default()
         };
         Ok(Self { profile, entities: Entities::new(view, profile).into_links(), context, ..self })
+    }
+
+    /// Re-creates dropped tables and columns. Call it after `with_profile`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_undrop(mut self, undrop: Option<Undrop>) -> Self {
+        self.context.undrop = undrop;
+        self
     }
 
     /// Adapts the records to the target.

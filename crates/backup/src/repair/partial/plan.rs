@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::live::LiveClass;
 use strongroom_connector::row::Row;
 use strongroom_connector::source::Finding;
@@ -252,6 +253,18 @@ impl Plan {
     /// Whether it can be carried out.
     pub fn is_possible(&self) -> bool {
         self.refusals.is_empty() && !self.is_stopped
+    }
+
+    /// Whether it re-creates dropped tables or columns, or drops them again.
+    #[doc(hidden)]
+    pub fn changes_definitions(&self) -> bool {
+        self.definition_changes().next().is_some()
+    }
+
+    /// The findings that name those tables and columns.
+    #[doc(hidden)]
+    pub fn definition_changes(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(|it| Caveat::of(&it.message) == Some(Caveat::ChangesDefinition))
     }
 
     /// Whether something that is there would be overwritten or deleted. Filling a cleared field is neither.

@@ -17,6 +17,7 @@ use super::request::{Gathered, RestoreRequest};
 use super::session::CachedSession;
 use super::target_state::learn;
 use super::triggers::silence;
+use super::undrop::{self, Undrop};
 use super::unenforced::enforce;
 use crate::snapshot::progress::Progress;
 
@@ -40,7 +41,7 @@ pub(super) fn plan_with(
     progress: &Progress,
     rejections: &Rejections,
 ) -> Result<Plan, PartialError> {
-    let mut connection = target.connect()?;
+    let mut connection = undrop::connect(request, target)?;
     connection.begin(Intent::Look, &request.whole())?;
     let mut session = CachedSession::new(connection.as_mut(), ids, progress);
     let mut plan = plan_in(&mut session, request, Intent::Look, rejections)?;
@@ -114,6 +115,7 @@ pub(super) fn plan_in(
     }
     plan.unchanged = gathered.unchanged;
     plan.extra = gathered.extra;
+    plan.findings.extend(request.context().undrop.iter().flat_map(Undrop::findings));
     plan.findings.extend(gathered.findings);
     plan.refusals = gathered.refusals;
     Ok(plan)

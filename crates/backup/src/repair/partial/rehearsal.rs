@@ -49,7 +49,7 @@ pub fn make_rehearsed_plan(
         trials.next().map(|_| rolled_back(target, ids, progress, write)).transpose()
     };
     loop {
-        if !plan.is_possible() || plan.steps.is_empty() {
+        if !plan.is_possible() || plan.steps.is_empty() || plan.changes_definitions() {
             return Ok(plan);
         }
         let mut rejected = Vec::new();

@@ -16,6 +16,7 @@ use super::orphans::Dependencies;
 use super::plan::{OnConflict, Plan, PlannedClass, Policy, Triple};
 use super::related::{Undeclared, Written};
 use super::session::CachedSession;
+use super::undrop::Undrop;
 
 /// A record that was asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,6 +67,10 @@ pub struct RestoreContext {
     /// In a safety copy: how its ids correspond to the target's, where the server assigns them.
     #[serde(skip_serializing_if = "IdMap::is_empty")]
     pub ids: IdMap,
+    /// The tables and columns that are re-created, or dropped again.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undrop: Option<Undrop>,
 }
 
 /// What was gathered.

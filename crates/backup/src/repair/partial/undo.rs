@@ -16,6 +16,7 @@ use super::plan::{Base, Conflict, Origin, PlannedClass, Policy, Triple};
 use super::request::{Gathered, Known, RestoreContext, RestoreRequest};
 use super::safety::SafetyCopy;
 use super::session::CachedSession;
+use super::undrop::{Undrop, add_later_values};
 use crate::snapshot::erasure::Eraser;
 use crate::snapshot::row_merge::merge;
 use crate::snapshot::values::with_fields_of;
@@ -38,6 +39,11 @@ impl<'a> FromSafetyCopy<'a> {
     #[must_use]
     pub const fn with_erasures(self, eraser: Option<&'a Eraser>) -> Self {
         Self { eraser, ..self }
+    }
+
+    /// The re-created tables and columns that this undo drops.
+    fn removal(&self) -> Option<&Undrop> {
+        self.context?.undrop.as_ref().filter(|it| it.is_undo())
     }
 
     fn adopt_erased_values(&self, triple: &mut Triple, class: &PlannedClass) -> Result<(), PartialError> {
@@ -75,6 +81,10 @@ impl Known for FromSafetyCopy<'_> {
 }
 
 impl RestoreRequest for FromSafetyCopy<'_> {
+    fn whole(&self) -> Vec<&str> {
+        self.removal().into_iter().flat_map(Undrop::classes).collect()
+    }
+
     fn policy(&self) -> Policy {
         self.policy
     }
@@ -136,6 +146,9 @@ impl RestoreRequest for FromSafetyCopy<'_> {
                 }
                 gathered.triples.push(triple);
             }
+        }
+        if let Some(undrop) = self.removal() {
+            add_later_values(undrop, asker, &mut gathered)?;
         }
         Ok(gathered)
     }

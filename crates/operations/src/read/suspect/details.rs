@@ -5,6 +5,7 @@ use crate::read::events;
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_backup::capture::comparison::{Anomaly, AnomalyKind, Comparison};
+use strongroom_backup::repair::partial::has_table_definitions;
 use strongroom_backup::snapshot::masking::is_masked;
 use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::id::SnapshotId;
@@ -65,30 +66,34 @@ impl SuspectChange {
         let mut users = users.unwrap_or_default().into_iter();
         let describe = |anomaly: &Anomaly| format!("{anomaly}{}", users.next().unwrap_or_default());
         let has_changes = comparison.anomalies.iter().any(|it| it.suspicion().is_some());
-        let command = || {
-            let target = write_login::target_words(client, &manifests.name(manifest.head().source));
-            format!("strongroom revert {} --suspect --to {target}", text::short(snapshot))
-        };
+        let source = manifests.name(manifest.head().source);
+        let target = || write_login::target_words(client, &source);
+        let command = || format!("strongroom revert {} --suspect --to {}", text::short(snapshot), target());
         let is_small = comparison.added + comparison.changed + comparison.removed <= NAMED_CHANGES_MAX;
         let events =
             comparison.previous.filter(|_| has_changes && is_small).and_then(|it| titles(reader, [it, snapshot]).ok());
         let can_revert = body.engine != FILES_ENGINE && !is_masked(&body);
         let upload = UploadRoute::of(client, &body.engine);
+        let journal = body.journal().filter(|it| it.until.is_some() && !matches!(it.check, JournalCheck::Failed(_)));
+        let before_gap = journal.as_ref().and_then(|it| it.gap.as_ref().and(it.until));
+        let from = before_gap.map(|time| format!("{source} --at {time}")).or(comparison.previous.map(text::short));
+        let undrop = undrop_options(&comparison).zip(from).filter(|_| has_table_definitions(&body));
+        let undrop = undrop.map(|(options, from)| format!("strongroom restore {from} {options} --to {}", target()));
+        let has_undrop = undrop.is_some() && can_revert;
         let revert_commands: Vec<String> = match upload {
             _ if !can_revert => Vec::new(),
             Some(route) => export_commands(route, &comparison, snapshot),
-            None => Vec::from_iter(has_changes.then(command)),
+            None => undrop.into_iter().chain(has_changes.then(command)).collect(),
         };
         let is_beyond_revert = |it: &Anomaly| {
-            it.kind == AnomalyKind::Dropped
+            it.kind == AnomalyKind::Dropped && !has_undrop
                 || (revert_commands.is_empty() && !matches!(it.kind, AnomalyKind::Stale | AnomalyKind::DamagedAgain))
         };
-        let journal = body.journal().filter(|it| it.until.is_some() && !matches!(it.check, JournalCheck::Failed(_)));
         Ok(Self {
             snapshot,
             events: events.unwrap_or_default(),
             has_journal: journal.is_some(),
-            before_gap: journal.and_then(|it| it.gap.and(it.until)),
+            before_gap,
             descriptions: comparison.anomalies.iter().map(describe).collect(),
             needs_upload: upload.is_some(),
             needs_restore: upload.is_none() && comparison.anomalies.iter().any(is_beyond_revert),
@@ -102,6 +107,17 @@ impl SuspectChange {
     pub fn summary(&self) -> String {
         [self.events.as_slice(), &[abridged(&self.descriptions)]].concat().join("; ")
     }
+}
+
+/// The options of `restore` that bring back the dropped tables and columns.
+fn undrop_options(comparison: &Comparison) -> Option<String> {
+    let option = |it: &Anomaly| match &it.field {
+        Some(column) => format!("--field {}", text::quoted(&format!("{}.{column}", it.class))),
+        None => format!("--class {}", text::quoted(&it.class)),
+    };
+    let options: Vec<String> =
+        comparison.anomalies.iter().filter(|it| it.kind == AnomalyKind::Dropped).map(option).collect();
+    (!options.is_empty()).then(|| options.join(" "))
 }
 
 fn titles(reader: &SnapshotReader, ends: [SnapshotId; 2]) -> Result<Vec<String>, Failure> {
@@ -118,7 +134,7 @@ fn export_commands(route: UploadRoute, comparison: &Comparison, snapshot: Snapsh
     let mut files: BTreeMap<(&str, &str), BTreeSet<[&str; 2]>> = BTreeMap::new();
     for Anomaly { kind, class, field, .. } in &comparison.anomalies {
         let (template, column) = match (kind, field) {
-            (AnomalyKind::Emptied | AnomalyKind::Deleted | AnomalyKind::Replaced | AnomalyKind::Dropped, _) => {
+            (AnomalyKind::Emptied | AnomalyKind::Deleted | AnomalyKind::Replaced, _) | (AnomalyKind::Dropped, None) => {
                 ("create", None)
             }
             (_, Some(field)) => ("update", field.split('.').next()),
