@@ -10,6 +10,7 @@ use std::time::Duration;
 use strongroom_backup::snapshot::cache::disk_code;
 use strongroom_backup::snapshot::rate_limit::RateLimiter;
 use strongroom_core::error::Code;
+use strongroom_core::fetch::LISTED_MAX;
 use strongroom_core::id::DepotId;
 use strongroom_host::chain_of;
 use strongroom_host::residency::PolicyStore;
@@ -27,7 +28,7 @@ use crate::uploader::{CoordinatorClient, DepotConnector};
 
 /// How often the coordinator is asked which depots the source must upload to.
 const ROUTE_INTERVAL: Duration = Duration::from_secs(5);
-/// How often the spooled segments are compared with a depot's listing, to find segments that the depot has lost.
+/// How often the next page of a depot's listing is compared with the spool, to find segments that the depot has lost.
 const LISTING_INTERVAL: Duration = Duration::from_mins(1);
 /// The minimum and maximum delay before a retry.
 const RETRY_MIN: Duration = Duration::from_millis(500);
@@ -93,6 +94,8 @@ impl<O: CoordinatorClient> Shipper<O> {
             destination: destination.clone(),
             needs_listing: true,
             has_compared: false,
+            is_check_due: false,
+            checked: SegmentName::before(0),
             rejected: BTreeSet::new(),
         }
     }
@@ -127,6 +130,9 @@ struct DepotUploader {
     needs_listing: bool,
     /// Whether the depot's listing has been compared with the follower's interval since this task started.
     has_compared: bool,
+    is_check_due: bool,
+    /// The segment after which the next periodic check continues.
+    checked: SegmentName,
     /// Corrupt or conflicting segments. They are skipped, so that they don't block the journal that follows the next
     /// snapshot.
     rejected: BTreeSet<SegmentName>,
@@ -158,7 +164,7 @@ impl DepotUploader {
             self.spool.set_failure(depot, reason.map(|reason| (Code::Damaged, reason)));
             tokio::select! {
                 biased;
-                _ = listings.tick() => self.needs_listing = true,
+                _ = listings.tick() => self.is_check_due = true,
                 woken = changes.changed() => if woken.is_err() {
                     // Closing the spool discarded its record of the depot's receipts, so request the depot's listing
                     // again.
@@ -180,12 +186,15 @@ impl DepotUploader {
     async fn upload_batch(&mut self) -> Result<(), ShipError> {
         let uncompared = self.spool.current().filter(|_| !self.has_compared);
         self.needs_listing |= uncompared.is_some();
-        let has_work = self.needs_listing || !self.pending().is_empty();
+        let has_work = self.needs_listing || self.is_check_due || !self.pending().is_empty();
         let bounds = self.spool.bounds().or(uncompared.map(|it| (it, it)));
         let Some((first, last)) = bounds.filter(|_| has_work) else { return Ok(()) };
         let (depot, key) = (self.destination.depot, self.destination.key.clone());
         let connection = self.reach.dial(&self.destination).await.map_err(UploadError::Connection)?;
         let mut upload = SegmentUpload::open(connection, self.spool.source(), depot, key).await?;
+        if std::mem::take(&mut self.is_check_due) && !self.needs_listing {
+            self.needs_listing = self.finds_difference(&mut upload, first).await?;
+        }
         if std::mem::take(&mut self.needs_listing) {
             let mut listed = upload.list(first.base_sequence, SegmentName { number: u64::MAX, ..last }).await?;
             self.spool.detect_fork(&listed, &self.rejected);
@@ -208,6 +217,16 @@ impl DepotUploader {
         self.rejected.retain(|name| *name >= first);
         upload.close().await;
         Ok(())
+    }
+
+    /// Compares one page of the depot's listing, so that the cost does not grow with the journal.
+    async fn finds_difference(&mut self, upload: &mut SegmentUpload, first: SegmentName) -> Result<bool, ShipError> {
+        let after = self.checked.max(SegmentName::before(first.base_sequence));
+        let page = upload.list_page(after).await?;
+        let end = page.get(LISTED_MAX - 1).map(|it| it.name).filter(|end| *end > after);
+        self.checked = end.unwrap_or(SegmentName::before(0));
+        self.spool.detect_fork(&page, &self.rejected);
+        Ok(!self.spool.matches_receipts(self.destination.depot, after, end, &page))
     }
 
     async fn send(&self, upload: &mut SegmentUpload, segment: StoredSegment) -> Result<(), ShipError> {

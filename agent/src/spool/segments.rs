@@ -9,6 +9,7 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use strongroom_backup::capture::repository::RepositoryError;
@@ -43,10 +44,23 @@ struct Spooled {
     signed_by: BTreeSet<DepotId>,
 }
 
+impl Spooled {
+    /// Whether a depot that lists this segment with a size has it. It lists a corrupt one as empty.
+    fn is_stored_as(&self, listed_bytes: Option<&u64>) -> bool {
+        listed_bytes.is_some_and(|bytes| *bytes > 0 && (self.bytes == 0 || self.bytes == *bytes))
+    }
+}
+
+fn sizes_of(listed: &[StoredSegment]) -> BTreeMap<SegmentName, u64> {
+    listed.iter().map(|it| (it.name, it.bytes)).collect()
+}
+
 /// The spooled segments of one source.
 #[derive(Default)]
 pub(super) struct SpooledJournal {
     segments: BTreeMap<SegmentName, Spooled>,
+    /// A segment up to which all destination depots have signed for everything.
+    confirmed: Option<SegmentName>,
     caught_up: Option<MonotonicTime>,
     /// The destination depots, each with the error of its latest upload if that upload failed.
     depots: BTreeMap<DepotId, Option<(Code, String)>>,
@@ -99,14 +113,21 @@ impl SpooledJournal {
         self.segments.get_mut(&name).map(|it| std::mem::take(&mut it.bytes))
     }
 
-    fn progress(&self) -> ShippingProgress {
+    /// The segments from the first one that a destination depot has not signed for.
+    fn recent(&self) -> impl Iterator<Item = (&SegmentName, &Spooled)> {
+        self.segments.range((self.confirmed.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+    }
+
+    fn progress(&mut self) -> ShippingProgress {
+        let newly_confirmed = self.recent().take_while(|(_, it)| self.is_confirmed(it)).last();
+        self.confirmed = newly_confirmed.map(|(name, _)| *name).or(self.confirmed);
         let confirmed = |depot: &DepotId| {
-            let unsigned = self.segments.values().filter(|it| !it.signed_by.contains(depot));
-            (*depot, unsigned.map(|it| it.caught_up_before).min().unwrap_or(self.caught_up))
+            let unsigned = self.recent().filter(|(_, it)| !it.signed_by.contains(depot));
+            (*depot, unsigned.map(|(_, it)| it.caught_up_before).min().unwrap_or(self.caught_up))
         };
         ShippingProgress {
             depots: self.depots.keys().map(confirmed).collect(),
-            waiting_bytes: self.segments.values().filter(|it| !self.is_confirmed(it)).map(|it| it.bytes).sum(),
+            waiting_bytes: self.recent().filter(|(_, it)| !self.is_confirmed(it)).map(|(_, it)| it.bytes).sum(),
             failure: self.route_failure.iter().chain(self.depots.values().flatten()).next().cloned(),
         }
     }
@@ -212,6 +233,7 @@ impl SegmentSpool {
         self.with(|journal| {
             let spooled = Spooled { bytes, caught_up_before: journal.caught_up, signed_by: BTreeSet::new() };
             journal.segments.insert(name, spooled);
+            journal.confirmed.take_if(|confirmed| *confirmed >= name);
             journal.changes.send_replace(());
         });
         Ok(())
@@ -265,7 +287,7 @@ impl SegmentSpool {
 
     /// How much of the journal the depots have confirmed.
     pub fn progress(&self) -> ShippingProgress {
-        self.with(|journal| journal.progress())
+        self.with(SpooledJournal::progress)
     }
 
     /// Subscribes to notifications of new segments.
@@ -276,7 +298,10 @@ impl SegmentSpool {
     /// The segments that a depot has not signed for, oldest first.
     pub(crate) fn unsigned(&self, depot: DepotId) -> Vec<StoredSegment> {
         self.with(|journal| {
-            let unsigned = journal.segments.iter().filter(|(_, it)| !it.signed_by.contains(&depot));
+            let skipped = journal.confirmed.filter(|_| journal.depots.contains_key(&depot));
+            let candidates =
+                journal.segments.range((skipped.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+            let unsigned = candidates.filter(|(_, it)| !it.signed_by.contains(&depot));
             unsigned.map(|(name, it)| StoredSegment { name: *name, bytes: it.bytes }).collect()
         })
     }
@@ -290,13 +315,29 @@ impl SegmentSpool {
         self.with(|journal| journal.segments.get_mut(&name).map(|it| it.signed_by.insert(depot)));
     }
 
-    /// Records that a depot holds exactly the segments in its signed listing, whatever receipts it sent earlier. It lists a
-    /// corrupt one as empty.
-    pub(crate) fn note_listed(&self, depot: DepotId, listed: &[StoredSegment]) {
-        let sizes: BTreeMap<SegmentName, u64> = listed.iter().map(|it| (it.name, it.bytes)).collect();
+    /// Whether a page of a depot's listing has exactly the spooled segments that it has signed for. The page covers the
+    /// names after `after`, up to `end`.
+    pub(crate) fn matches_receipts(
+        &self,
+        depot: DepotId,
+        after: SegmentName,
+        end: Option<SegmentName>,
+        page: &[StoredSegment],
+    ) -> bool {
+        let (sizes, range) = (sizes_of(page), (Bound::Excluded(after), end.map_or(Bound::Unbounded, Bound::Included)));
         self.with(|journal| {
+            let mut spooled = journal.segments.range(range);
+            spooled.all(|(name, it)| it.is_stored_as(sizes.get(name)) == it.signed_by.contains(&depot))
+        })
+    }
+
+    /// Records that a depot holds exactly the segments in its signed listing, whatever receipts it sent earlier.
+    pub(crate) fn note_listed(&self, depot: DepotId, listed: &[StoredSegment]) {
+        let sizes = sizes_of(listed);
+        self.with(|journal| {
+            journal.confirmed = None;
             for (name, spooled) in &mut journal.segments {
-                if sizes.get(name).is_some_and(|bytes| *bytes > 0 && (spooled.bytes == 0 || spooled.bytes == *bytes)) {
+                if spooled.is_stored_as(sizes.get(name)) {
                     spooled.signed_by.insert(depot);
                 } else {
                     spooled.signed_by.remove(&depot);
@@ -309,7 +350,9 @@ impl SegmentSpool {
     /// refreshed.
     pub(crate) fn set_route(&self, depots: impl IntoIterator<Item = DepotId>, failure: Option<(Code, String)>) {
         self.with(|journal| {
-            journal.depots = depots.into_iter().map(|depot| (depot, journal.depots.remove(&depot).flatten())).collect();
+            let former = std::mem::take(&mut journal.depots);
+            journal.depots = depots.into_iter().map(|depot| (depot, former.get(&depot).cloned().flatten())).collect();
+            journal.confirmed.take_if(|_| !journal.depots.keys().eq(former.keys()));
             journal.route_failure = failure;
         });
     }

@@ -46,7 +46,18 @@ pub fn list_after_bases(
     source: SourceId,
     bases: &Sequences,
 ) -> Result<Vec<StoredSegment>, BackendError> {
-    let (mut listed, mut after) = (Vec::new(), SegmentName::before(0));
+    list_after(depot, source, bases, SegmentName::before(0))
+}
+
+/// Like [`list_after_bases`], without the segments up to `after`.
+#[doc(hidden)]
+pub fn list_after(
+    depot: &dyn Backend,
+    source: SourceId,
+    bases: &Sequences,
+    mut after: SegmentName,
+) -> Result<Vec<StoredSegment>, BackendError> {
+    let mut listed = Vec::new();
     for &(first, last) in bases.ranges() {
         after = after.max(SegmentName::before(first));
         while after.base_sequence <= last {

@@ -24,6 +24,8 @@ use crate::storage::Storage;
 /// the capacity check needs the count.
 const COUNT_INTERVAL: Duration = Duration::from_mins(5);
 const COUNT_INTERVAL_WITHOUT_METRICS: Duration = Duration::from_hours(6);
+/// A large depot is counted less often, so that counting takes at most this share of the time, but at least hourly.
+const COUNT_TIME_SHARE: u32 = 2_000;
 
 /// The inputs of the health and metrics pages.
 #[derive(Clone)]
@@ -54,7 +56,7 @@ impl HealthPages {
 
     async fn keep_counting(&self, interval: Duration) {
         loop {
-            let storage = self.storage.clone();
+            let (storage, begun) = (self.storage.clone(), self.machine.clock.monotonic());
             match tokio::task::spawn_blocking(move || count(&storage)).await {
                 Ok(Ok(held)) => {
                     self.capacity.set_used(held.bytes);
@@ -63,7 +65,8 @@ impl HealthPages {
                 Ok(Err(error)) => tracing::warn!(error = chain_of(&error), "failed to count the depot's contents"),
                 Err(error) => tracing::error!(%error, "internal error: the depot's contents were not counted"),
             }
-            pause(interval).await;
+            let took = self.machine.clock.monotonic().since(begun);
+            pause(took.saturating_mul(COUNT_TIME_SHARE).min(Duration::from_hours(1)).max(interval)).await;
         }
     }
 }

@@ -6,6 +6,7 @@
 
 pub(super) mod handover;
 mod replication;
+mod settled;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -61,6 +62,8 @@ struct JournalState {
     key_revision: u64,
     /// The segments that the scrub has found corrupt.
     corrupt: BTreeSet<SegmentName>,
+    /// The result of the last complete replication pass.
+    settled: Option<settled::Settled>,
 }
 
 /// The state of each source's journal. Each open connection holds a reference to its source's state.

@@ -59,6 +59,21 @@ fn progress_stops_before_the_first_segment_that_a_depot_lacks() {
 }
 
 #[test]
+fn confirmed_segments_are_missing_again_for_a_new_depot_and_a_page_shows_a_loss() {
+    let (_, segments) = open_spool(&SimDisk::from_seed(1), LIMITS.bytes_max);
+    (1..=3).for_each(|number| segments.put(&segment(1, number)).unwrap());
+    segments.set_route([A], None);
+    let all = segments.unsigned(A);
+    segments.note_listed(A, &all);
+    assert_eq!(segments.progress().waiting_bytes, 0);
+    assert!(segments.matches_receipts(A, all[0].name, Some(all[1].name), &all[1..2]));
+    assert!(!segments.matches_receipts(A, all[0].name, None, &all[1..2]));
+    segments.set_route([A, B], None);
+    assert_eq!(segments.progress().waiting_bytes, all.iter().map(|it| it.bytes).sum::<u64>());
+    assert_eq!(segments.unsigned(B), all);
+}
+
+#[test]
 fn only_confirmed_segments_are_evicted_and_a_new_depot_is_known_to_lack_them() {
     let (disk, size) = (SimDisk::from_seed(1), segment(1, 1).len() as u64);
     let (spool, segments) = open_spool(&disk, 4 * size);

@@ -77,18 +77,24 @@ impl SegmentUpload {
     pub async fn list(&mut self, from_base: u64, last: SegmentName) -> Result<Vec<StoredSegment>, UploadError> {
         let (mut stored, mut after) = (Vec::new(), SegmentName::before(from_base));
         loop {
-            self.send(&SegmentFrame::List(after).to_bytes()).await?;
-            let (head, content) = self.receive().await?;
-            let Ok(SegmentFrame::Listed(page)) = SegmentFrame::decode(head, &content) else {
-                return Err(UploadError::InvalidReply);
-            };
-            self.receipt(&page).await?;
+            let page = self.list_page(after).await?;
             stored.extend_from_slice(&page);
             match page.get(LISTED_MAX - 1) {
                 Some(end) if after < end.name && end.name < last => after = end.name,
                 _ => return Ok(stored),
             }
         }
+    }
+
+    /// Fetches one page of that list. It is the last unless it is full.
+    #[doc(hidden)]
+    pub async fn list_page(&mut self, after: SegmentName) -> Result<Vec<StoredSegment>, UploadError> {
+        self.send(&SegmentFrame::List(after).to_bytes()).await?;
+        let (head, content) = self.receive().await?;
+        let Ok(SegmentFrame::Listed(page)) = SegmentFrame::decode(head, &content) else {
+            return Err(UploadError::InvalidReply);
+        };
+        self.receipt(&page).await.map(|()| page)
     }
 
     /// Announces a segment. Send its bytes with [`Self::write`], and then wait for its [`Self::receipt`].

@@ -63,6 +63,11 @@ impl Handovers {
         handover.acknowledged.retain(|peer, _| order.role != Role::Replica && order.replicas.contains(peer));
     }
 
+    /// Whether a peer is assigned the source. Only other peers wait for acknowledgements.
+    pub(super) fn is_replica(&self, source: SourceId, peer: DepotId) -> bool {
+        locked(&self.0).get(&source).is_some_and(|it| it.replicas.contains(&peer))
+    }
+
     pub(in crate::server) fn acknowledge(&self, source: SourceId, peer: DepotId, name: SegmentName) {
         locked(&self.0).entry(source).or_default().acknowledged.insert(peer, name);
     }

@@ -17,12 +17,13 @@ use strongroom_host::chain_of;
 use strongroom_journal::segment::Segment;
 use strongroom_platform::clock::pause;
 use strongroom_platform::threads;
-use strongroom_repository::segments::{SegmentName, Segments, list_after_bases};
+use strongroom_repository::segments::{SegmentName, Segments, list_after, list_after_bases};
 use strongroom_retention::Sequences;
 use tokio::runtime::Handle;
 
 use super::SegmentStore;
 use super::handover::acknowledgement;
+use super::settled::Settled;
 use crate::Depot;
 use crate::server::collection::locked;
 use crate::server::{Assignment, ExtendedSourceOrder, Refusal, Server, beside, is_transient};
@@ -47,16 +48,26 @@ impl Server {
         self.check_storage(source, None)?;
         let (site, counters, runtime) = (Arc::clone(&self.site), Arc::clone(&self.counters), Handle::current());
         let state = self.collections.journals.state(source);
+        let scope = (bases.clone(), peers.iter().map(|(id, _)| *id).collect::<BTreeSet<_>>());
+        let is_routine =
+            corrupt.is_empty() && scope.1.iter().all(|it| self.collections.handovers.is_replica(source, *it));
+        let skipped = locked(&state).settled.as_mut().filter(|_| is_routine).and_then(|it| it.skip(&scope));
         let copied = beside(move || {
             let depot = site.stores.of(source, welcome.domain, welcome.signer.profile())?;
-            let listed = list_after_bases(depot.backend().as_ref(), source, &bases)?;
+            let after = skipped.unwrap_or(SegmentName::before(0));
+            let listed = list_after(depot.backend().as_ref(), source, &bases, after)?;
             let here = listed.into_iter().map(|it| it.name).filter(|name| !corrupt.contains(name)).collect();
             let store = SegmentStore { site, counters, depot, source, welcome, state };
-            let (mut replication, mut unread) = (Replication { store, runtime, rate, bases, here }, BTreeSet::new());
+            let mut replication = Replication { store, runtime, rate, bases, skipped, here };
+            let mut unread = BTreeSet::new();
             for (id, peer) in peers {
                 if !replication.copy_from(id, &peer)? {
                     unread.insert(id);
                 }
+            }
+            if skipped.is_none() {
+                let settled = Settled::of(scope, &replication.here).filter(|_| unread.is_empty());
+                locked(&replication.store.state).settled = settled;
             }
             Ok(unread)
         });
@@ -101,6 +112,8 @@ struct Replication {
     /// The replication rate limit in bytes per second.
     rate: Option<NonZeroU64>,
     bases: Sequences,
+    /// The last of the segments that this pass does not compare.
+    skipped: Option<SegmentName>,
     here: BTreeSet<SegmentName>,
 }
 
@@ -109,14 +122,16 @@ impl Replication {
     /// be read. Returns an error only for a failure in this depot.
     fn copy_from(&mut self, id: DepotId, peer: &Depot) -> Result<bool, Refusal> {
         let (source, signers) = (self.store.source, self.store.welcome.signers());
-        let mut missing = match list_after_bases(peer.backend().as_ref(), source, &self.bases) {
+        let after = self.skipped.unwrap_or(SegmentName::before(0));
+        let mut missing = match list_after(peer.backend().as_ref(), source, &self.bases, after) {
             Ok(listed) => listed,
             Err(error) => {
                 tracing::debug!(%source, depot = %id, %error, "failed to list the journal of a peer depot");
                 return Ok(!is_outage(error.code()));
             }
         };
-        let copied = (!missing.is_empty()).then(|| acknowledgement(self.store.welcome.signer.profile(), &missing));
+        let copied = (self.skipped.is_none() && !missing.is_empty())
+            .then(|| acknowledgement(self.store.welcome.signer.profile(), &missing));
         missing.retain(|it| !self.here.contains(&it.name));
         let segments = Segments::of(source, signers.clone(), peer.backend(), &missing);
         for (name, file) in segments.files() {
