@@ -1,4 +1,4 @@
-"""Measures continuous protection: data loss, throughput, memory, restore time and idle storage.
+"""Measures continuous protection: data loss, throughput, memory, restore time, and the cost of idling.
 
 The exit code is 1 if a required figure is missed. Figures are judged only at the default sizes.
 """
@@ -27,8 +27,9 @@ from options import FULL_CIS
 from ours import BINARY, ROOT, WrongResult
 from workbench import RESTORED, Workbench, empty_target
 
-SIZES = {"cis": FULL_CIS, "rows": 1_000_000}
+SIZES = {"cis": FULL_CIS, "rows": 1_000_000, "minutes": 30}
 TIMEOUT_SECONDS, IDLE_SECONDS, TRANSACTION_ROWS = 600, 30, 100
+SEGMENTS_PER_HOUR, SETTLE_SECONDS = 1_200, 60
 TABLE = "CREATE TABLE item (id bigint PRIMARY KEY, name text, notes text, version int)"
 FIGURES = (
     Figure("loss", "lost with the first site, at 100 transactions a second", "s", 15, 6, worst_of_ours),
@@ -37,6 +38,10 @@ FIGURES = (
     Figure("memory-snapshot", "the same, with the snapshot that checks it", "bytes", None, None, worst_of_ours),
     Figure("restore", "restore with the journal, to the snapshot alone", "s", 1.5, 1.1, ratio_to_best_peer),
     Figure("idle", "stored by an idle source", "bytes", 0, None, worst_of_ours),
+    *(
+        Figure(f"length-{host}", f"idle CPU of the {role}, seven days to one hour", "s", 1.5, None, ratio_to_best_peer)
+        for host, role in (("berlin", "agent's host"), ("bonn", "second depot"))
+    ),
 )
 
 
@@ -52,8 +57,8 @@ def enable_decoding(server: Cluster, stack: ExitStack) -> None:
 class Database:
     """A new server with the empty table `item`, and a second database that is not backed up."""
 
-    def __init__(self, bench: Workbench, stack: ExitStack) -> None:
-        directory = bench.scratch("server") / "server"
+    def __init__(self, bench: Workbench, stack: ExitStack, name: str = "server") -> None:
+        directory = bench.scratch(name) / "server"
         self.server: Cluster | MariaDb
         if bench.options.engine == "mariadb":
             self.server = MariaDb(directory, "--log-bin=binlog", "--binlog-format=ROW", "--server-id=1")
@@ -67,9 +72,9 @@ class Database:
             enable_decoding(self.server, stack)
             create, self._series = self.server.create_database, "generate_series({}, {}) seq"
             self.client = [str(self.server.bin / "psql"), "-Xq", "--set=ON_ERROR_STOP=1", self.server.url(LIVE)]
-        for name in (LIVE, "other"):
-            create(name)
-            self.server.query(name, TABLE)
+        for database in (LIVE, "other"):
+            create(database)
+            self.server.query(database, TABLE)
         self.url = self.server.url(LIVE)
 
     def insert(self, first: int, count: int) -> str:
@@ -81,20 +86,46 @@ class Database:
 class Site(Host):
     """A running room whose source `cmdb` is continuous."""
 
-    def __init__(self, bench: Workbench, stack: ExitStack, url: str, second_site: bool = False) -> None:
-        self.directory = bench.scratch("sites")
+    def __init__(
+        self, bench: Workbench, stack: ExitStack, url: str, second_site: bool = False, name: str = "sites"
+    ) -> None:
+        self.directory = bench.scratch(name)
         super().__init__(bench.program, self.directory, "berlin")
         self.run("init", "--site", "berlin", "--jurisdiction", "DE")
-        self.pid = stack.enter_context(self.up("--listen", free_address(), "--depot-listen", free_address()))
+        self._running = stack.enter_context(ExitStack())
+        self._hosts: dict[str, tuple[Host, list[str]]] = {}
+        self.pids: dict[str, int] = {}
+        self._start("berlin", self, ["--listen", free_address(), "--depot-listen", free_address()])
         if second_site:
             bonn = Host(bench.program, self.directory, "bonn")
             self.run("site", "add", "bonn", "--region", "bonn", "--jurisdiction", "DE")
             token = self.run("token", "--site", "bonn", "--roles", "depot").strip()
             bonn.run("join", token, "--depot-listen", free_address(), "--capacity", "1TB")
-            stack.enter_context(bonn.up())
+            self._start("bonn", bonn, [])
         self.run("source", "add", "cmdb", url, "--profile", "none", "--continuous")
         self.run("schedule", "set", "cmdb", "--every", "24h", "--copies", str(1 + second_site))
         self.sync()
+
+    def _start(self, name: str, host: Host, options: list[str]) -> None:
+        self._hosts[name] = host, options
+        self.pids[name] = self._running.enter_context(host.up(*options))
+
+    def lengthen_journal(self, segments: int) -> None:
+        """Extends each chain in the spool and the depots with copies of its last file, while the hosts are stopped."""
+        self._running.close()
+        chains = {(it.parent, it.name.rpartition("-")[0]): it for it in sorted(self.directory.rglob("*.segment"))}
+        for (directory, chain), last in chains.items():
+            content = last.read_bytes()
+            for number in range(int(last.stem.rpartition("-")[2]) + 1, segments + 1):
+                (directory / f"{chain}-{number:020}.segment").write_bytes(content)
+        for name, (host, options) in self._hosts.items():
+            self._start(name, host, options)
+        self.sync()
+
+    def cpu_seconds(self, host: str) -> float:
+        """A host's user and system time so far."""
+        fields = Path(f"/proc/{self.pids[host]}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def sync(self) -> None:
         """Waits until everything that has been committed is recoverable."""
@@ -117,7 +148,8 @@ class Site(Host):
 
     def peak_bytes(self) -> int:
         """The peak resident memory so far."""
-        return int(Path(f"/proc/{self.pid}/status").read_text().partition("VmHWM:")[2].split()[0]) * 1024
+        status = Path(f"/proc/{self.pids['berlin']}/status").read_text()
+        return int(status.partition("VmHWM:")[2].split()[0]) * 1024
 
 
 def _lose_first_site(bench: Workbench, stack: ExitStack, seconds: float) -> float:
@@ -129,7 +161,7 @@ def _lose_first_site(bench: Workbench, stack: ExitStack, seconds: float) -> floa
         for number in range(int(seconds * 100)):
             time.sleep(max(0, began + number / 100 - time.monotonic()))
             print(f"INSERT INTO item (id) VALUES ({time.monotonic_ns()});", file=client.stdin, flush=True)
-        os.kill(site.pid, signal.SIGKILL)
+        os.kill(site.pids["berlin"], signal.SIGKILL)
         killed = time.monotonic()
     rescued = site.run("rescue", "--depot", "bonn/depot", "--key", "berlin/keys/room.key", "--format", "jsonl")
     if not rescued:
@@ -210,12 +242,43 @@ def idle(bench: Workbench, stack: ExitStack) -> None:
     bench.add("idle", stored() - before)
 
 
+def _site_with_journal(bench: Workbench, stack: ExitStack, name: str, days: int, segments: int) -> Site:
+    """Each day has a snapshot and a chain of segments. Snapshots have absorbed all chains but the last."""
+    database = Database(bench, stack, f"{name}-server")
+    site = Site(bench, stack, database.url, second_site=True, name=name)
+    for day in range(days):
+        if day:
+            site.run("backup", "cmdb")
+        database.server.query(LIVE, database.insert(day, 1))
+        site.sync()
+    site.lengthen_journal(segments)
+    return site
+
+
+def length(bench: Workbench, stack: ExitStack) -> None:
+    """Two installations idle side by side. Their journals are as long as after an hour and a week of steady commits."""
+    sizes = {"one hour": (1, SEGMENTS_PER_HOUR), None: (7, 24 * SEGMENTS_PER_HOUR)}
+    sites = {peer: _site_with_journal(bench, stack, f"days-{size[0]}", *size) for peer, size in sizes.items()}
+    time.sleep(SETTLE_SECONDS)
+    before = {(peer, host): site.cpu_seconds(host) for peer, site in sites.items() for host in site.pids}
+    time.sleep(60 * bench.options.minutes)
+    for (peer, host), seconds in before.items():
+        bench.add(f"length-{host}", (sites[peer].cpu_seconds(host) - seconds) / bench.options.minutes, peer)
+    for peer, (days, segments) in sizes.items():
+        sites[peer].sync()
+        for host in sites[peer].pids:
+            stored = sum(1 for _ in (sites[peer].directory / host / "depot").rglob("*.segment"))
+            if stored != days * segments:
+                raise WrongResult(f"{host} has {stored} segments instead of {days * segments}")
+
+
 PARTS: dict[str, Callable[[Workbench, ExitStack], None]] = {
     "loss": loss,
     "rate": rate,
     "memory": memory,
     "restore": restore,
     "idle": idle,
+    "length": length,
 }
 
 
