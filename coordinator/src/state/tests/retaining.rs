@@ -242,7 +242,9 @@ fn absorbed_segments_are_deleted_after_the_trash_period_and_never_under_a_hold()
     };
     assert_eq!((ordered(&world, 0), ordered(&world, 60_000)), (vec![], vec![1, 3]));
     let reason = HoldReason::try_from("case 7".to_owned()).unwrap();
-    world.done(change(Change::AddHold { id: 1, scope: Scope::Snapshot(4), reason }));
+    world.done(change(Change::AddHold { id: 1, scope: Scope::Snapshot(4), reason: reason.clone() }));
+    assert_eq!(ordered(&world, 60_000), [1]);
+    world.done(change(Change::AddHold { id: 2, scope: Scope::Source, reason }));
     assert!(ordered(&world, 60_000).is_empty());
 }
 
