@@ -4,6 +4,7 @@ use serde_json::Value;
 use strongroom_backup::snapshot::view::FieldValue;
 use strongroom_connector::similar;
 use strongroom_connector::source::{Finding, Severity};
+use strongroom_connector::undrop::SQL_FOLLOWS;
 use strongroom_operations::installation::stored_policy::KeyChange;
 
 use super::table::Table;
@@ -19,7 +20,15 @@ pub(crate) fn show_findings(output: &Output, findings: &[Finding], all: bool) {
             Severity::Warning => "warning",
             Severity::Incomplete => "INCOMPLETE",
         };
-        output.say(format!("  {word}: {}: {}", text::shown(&finding.subject), text::shown(&finding.message)));
+        let subject = text::shown(&finding.subject);
+        let Some((message, sql)) = finding.message.split_once(SQL_FOLLOWS) else {
+            output.say(format!("  {word}: {subject}: {}", text::shown(&finding.message)));
+            continue;
+        };
+        output.say(format!("  {word}: {subject}: {}{}", text::shown(message), SQL_FOLLOWS.trim_end()));
+        for line in sql.lines() {
+            output.say(line.split('\t').map(text::shown).collect::<Vec<_>>().join("\t"));
+        }
     }
 }
 

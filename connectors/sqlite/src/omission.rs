@@ -20,7 +20,7 @@ fn mentions(sql: &str, word: &str) -> usize {
 }
 
 /// Whether a table's name is that of a shadow table, in which a virtual table keeps its data.
-fn is_shadow_of(table: &str, virtual_table: &str) -> bool {
+pub(crate) fn is_shadow_of(table: &str, virtual_table: &str) -> bool {
     table.strip_prefix(virtual_table).is_some_and(|rest| rest.starts_with('_'))
 }
 

@@ -5,6 +5,9 @@ use strongroom_core::error::Code;
 
 use crate::source::SourceError;
 
+/// In a finding, this precedes SQL whose line breaks matter.
+pub const SQL_FOLLOWS: &str = "Its SQL:\n";
+
 /// A table or a column that a snapshot has and the target lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
@@ -18,6 +21,12 @@ impl Dropped {
     /// For example `column host.name`.
     pub fn label(&self) -> String {
         self.column.as_ref().map_or_else(|| format!("table {}", self.class), |it| format!("column {}.{it}", self.class))
+    }
+
+    /// The error for a table whose index or trigger now belongs to another table.
+    pub fn name_is_taken(&self, object: &str) -> SourceError {
+        self.refusal(&format!("its {object} now belongs to another table, so it may have been renamed"))
+            .advise("Rename that table back, or else rename or drop the object there. Then repeat the command.")
     }
 
     /// The error for an object that can't be re-created.
@@ -36,6 +45,8 @@ pub struct Statement {
     pub object: String,
     /// One or more statements.
     pub sql: String,
+    /// The same for the engine's command-line client, if that differs.
+    pub client_sql: Option<String>,
     /// A query for after `sql`. If it returns a row, that is the reason to take `sql` back.
     pub check: Option<String>,
     /// What removes the object, unless it goes with the table or column.
@@ -72,4 +83,6 @@ pub struct Script {
     pub after: Vec<Statement>,
     /// Dependent objects that the target lacks, such as views. They are only listed.
     pub missing: Vec<Statement>,
+    /// Whether the triggers of the tables that get a column are disabled between `before` and `after`.
+    pub disables_triggers: bool,
 }

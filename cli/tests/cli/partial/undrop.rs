@@ -1,5 +1,7 @@
 //! Dropped tables and columns come back with what belongs to them, and an undo drops them again.
 
+mod surroundings;
+
 use rusqlite::Connection;
 use serde_json::Value;
 use strongroom_testkit::mysql::servers;
@@ -35,15 +37,25 @@ impl Live<'_> {
         format!("restore --undo {}", summary["restore"].as_str().unwrap())
     }
 
+    fn back_up_first(&self) {
+        self.place.run(&["source", "add", "cmdb", &self.url]).done();
+        self.place.run(&["backup", "cmdb"]).done();
+    }
+
+    /// Takes a snapshot, and returns the command of its finding without the target.
+    fn printed_command(&self) -> String {
+        self.place.run(&["backup", "cmdb"]);
+        let shown = self.place.json(&["show", "cmdb@latest"]);
+        let command = shown["revert_commands"][0].as_str().unwrap_or_else(|| panic!("{shown}"));
+        command.strip_prefix("strongroom ").unwrap().split(" --to ").next().unwrap().to_owned()
+    }
+
     /// Drops something, and brings it back with the command of the finding. Returns the summary of the last restore.
     fn drop_and_restore(&self, accident: &str, options: &[&str]) -> Value {
         let whole = (self.dump)();
         (self.query)(accident);
         let damaged = (self.dump)();
-        self.place.run(&["backup", "cmdb"]);
-        let shown = self.place.json(&["show", "cmdb@latest"]);
-        let command = shown["revert_commands"][0].as_str().unwrap_or_else(|| panic!("{shown}"));
-        let command = command.strip_prefix("strongroom ").unwrap().split(" --to ").next().unwrap();
+        let command = &self.printed_command();
         assert!(options.iter().all(|it| command.contains(it)), "{command}");
 
         let plan = self.run(&format!("{command} --plan"));
@@ -62,8 +74,7 @@ impl Live<'_> {
     }
 
     fn check(&self, drop_table: &str, drop_columns: &str) {
-        self.place.run(&["source", "add", "cmdb", &self.url]).done();
-        self.place.run(&["backup", "cmdb"]).done();
+        self.back_up_first();
         self.drop_and_restore(drop_columns, &["device.serial", "device.status"]);
         let restored = self.drop_and_restore(&format!("{drop_table}; DROP TABLE note"), &["rack", "note"]);
         self.check_later_rows(&restored);
@@ -153,25 +164,27 @@ fn a_mysql_table_and_columns_are_undropped() {
     }
 }
 
+fn query_sqlite(connection: &Connection, sql: &str) -> String {
+    if !sql.starts_with("SELECT") {
+        connection.execute_batch(sql).unwrap();
+        return String::new();
+    }
+    let mut statement = connection.prepare(sql).unwrap();
+    let count = statement.column_count();
+    let text = |value| match value {
+        rusqlite::types::Value::Integer(number) => number.to_string(),
+        other => format!("{other:?}"),
+    };
+    let rows =
+        statement.query_map([], |row| Ok((0..count).map(|at| text(row.get_unwrap(at))).collect::<Vec<_>>().join("|")));
+    rows.unwrap().map(Result::unwrap).collect::<Vec<_>>().join("\n")
+}
+
 #[test]
 fn a_sqlite_table_and_columns_are_undropped() {
     let place = room();
     let connection = Connection::open(place.path("cmdb.db")).unwrap();
-    let query = |sql: &str| {
-        if !sql.starts_with("SELECT") {
-            connection.execute_batch(sql).unwrap();
-            return String::new();
-        }
-        let mut statement = connection.prepare(sql).unwrap();
-        let count = statement.column_count();
-        let text = |value| match value {
-            rusqlite::types::Value::Integer(number) => number.to_string(),
-            other => format!("{other:?}"),
-        };
-        let rows = statement
-            .query_map([], |row| Ok((0..count).map(|at| text(row.get_unwrap(at))).collect::<Vec<_>>().join("|")));
-        rows.unwrap().map(Result::unwrap).collect::<Vec<_>>().join("\n")
-    };
+    let query = |sql: &str| query_sqlite(&connection, sql);
     query(&format!(
         "PRAGMA foreign_keys = OFF; CREATE TABLE site (id INTEGER PRIMARY KEY, name TEXT); CREATE TABLE note (body TEXT);
         CREATE TABLE rack (id INTEGER PRIMARY KEY AUTOINCREMENT, site_id INT NOT NULL REFERENCES site, name TEXT UNIQUE);

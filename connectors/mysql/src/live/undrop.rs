@@ -96,7 +96,10 @@ impl Plan<'_> {
         let is_there = |it: &&TablePart| current.parts.iter().any(|other| other.label() == it.label());
         let previous = stored.parts.get(..at)?.iter().rfind(is_there);
         let place = previous.map_or_else(|| "FIRST".to_owned(), |it| format!("AFTER {}", quote::name(&it.own_name)));
-        let add = format!("ALTER TABLE {table} ADD COLUMN {} {place}", String::from_utf8_lossy(&part.essence()));
+        // With `NOT NULL`, the server would invent a value for every row.
+        let essence = String::from_utf8_lossy(&part.essence()).into_owned();
+        let bare = essence.strip_suffix(" NOT NULL").map_or_else(|| essence.clone(), |it| format!("{it} NULL"));
+        let add = format!("ALTER TABLE {table} ADD COLUMN {bare} {place}");
         // Two columns in the same place are created from the last to the first.
         self.script.before.insert(0, Statement::main(dropped, add, format!("ALTER TABLE {table} DROP COLUMN {name}")));
         let all = tokens(&part.sql);
@@ -151,7 +154,7 @@ impl Plan<'_> {
             let all = tokens(&object.sql);
             let collation = object.context.as_ref().and_then(|it| it.database_collation.clone()).unwrap_or_default();
             let text = String::from_utf8_lossy(&object.sql).into_owned();
-            let sql = [object.surroundings(&collation).0, vec![text.clone()]].concat().join("; ");
+            let settings = object.surroundings(&collation).0;
             let is_dropped = |table: &String| self.includes(table, &quoted_names(Some(&all))) || views.contains(table);
             let table = find(&all, &["ON"]).and_then(|at| all.get(at + 1)).map(Token::text);
             let is_used = |it: &Statement| quoted_names(Some(&tokens(it.sql.as_bytes()))).contains(&object.name);
@@ -167,7 +170,9 @@ impl Plan<'_> {
                     } else {
                         &mut self.script.missing
                     };
-                    list.push(Statement::new(object.label(), sql));
+                    let start: String = settings.iter().flat_map(|it| [it, "; "]).collect();
+                    let client_sql = Some(format!("{start}\nDELIMITER ;;\n{text}\n;;\nDELIMITER ;"));
+                    list.push(Statement { client_sql, ..Statement::new(object.label(), format!("{start}{text}")) });
                 }
                 Kind::View if rewrite::relation_names(&object.sql).iter().any(is_dropped) => {
                     views.push(object.name.clone());

@@ -3,6 +3,7 @@
 //! `pg_dump` qualifies every name, so an entry depends on the objects whose names it contains.
 
 mod column;
+mod surroundings;
 
 use std::collections::BTreeSet;
 
@@ -68,12 +69,17 @@ pub(crate) fn script(session: &mut Session, native: &[NativeBlob], dropped: &[Dr
     let existing = existing.collect::<Result<_, SourceError>>()?;
     let contents = Contents::parse(native)?;
     let objects: Vec<Object<'_>> = contents.entries().map(Object::new).collect();
-    let mut selection = Selection { objects: &objects, existing, ..Selection::default() };
+    let default_grantees = surroundings::default_grantees(session)?;
+    let mut selection = Selection { objects: &objects, existing, default_grantees, ..Selection::default() };
     for it in dropped {
         selection.add(it, dropped)?;
     }
     while selection.grow() {}
-    Ok(selection.script(&blobs::parse::<Vec<SequenceState>>(native, "sequences")?))
+    selection.list_other_partitions();
+    while selection.grow() {}
+    let mut script = selection.script(&blobs::parse::<Vec<SequenceState>>(native, "sequences")?);
+    surroundings::disable_triggers(session, dropped, &mut script)?;
+    Ok(script)
 }
 
 /// An entry with the names that it contains.
@@ -99,6 +105,10 @@ impl<'a> Object<'a> {
         self.kind() == "TABLE" && has_words(&self.tokens, &["PARTITION", "BY"])
     }
 
+    fn is_property_of_schema(&self, schema: &str) -> bool {
+        self.entry.name.strip_prefix("SCHEMA ").is_some_and(|it| it == schema || it == quoted(schema))
+    }
+
     /// An identity column's sequence is created by `ALTER TABLE`.
     fn is_identity(&self) -> bool {
         self.kind() == "SEQUENCE" && self.tokens.first().is_some_and(|it| it.is("ALTER"))
@@ -114,13 +124,18 @@ impl<'a> Object<'a> {
                 .any(|part| names(part).contains(table) && part.iter().any(|it| !it.is_string() && it.name() == column))
     }
 
-    /// Its statement, and the one that sets its owner.
-    fn statements(&self) -> (Statement, Option<Statement>) {
+    /// Its statement, and the one that sets its owner. `default_grantees` would get privileges that it never had.
+    fn statements(&self, default_grantees: &str) -> (Statement, Option<Statement>) {
         let (body, owner) = self.entry.split_owner();
         let place = self.entry.settings.iter().find_map(|it| tablespace(it));
         let place = place.map(|it| format!("SET default_tablespace = {}; ", quoted(&it))).unwrap_or_default();
         let subject = self.entry.subject();
-        let statement = Statement { undo: self.undo(), ..Statement::new(&subject, format!("{place}{body}")) };
+        let mut sql = format!("{place}{body}");
+        if !default_grantees.is_empty() && ["TABLE", "SEQUENCE"].contains(&self.kind()) {
+            let name = qualified(&self.name.0, &self.name.1);
+            sql = format!("{sql}\nREVOKE ALL ON {} {name} FROM {default_grantees};", self.kind());
+        }
+        let statement = Statement { undo: self.undo(), ..Statement::new(&subject, sql) };
         (statement, owner.map(|sql| Statement::new(format!("owner of {subject}"), sql)))
     }
 
@@ -174,6 +189,7 @@ enum Role {
 struct Selection<'a> {
     objects: &'a [Object<'a>],
     existing: BTreeSet<Name>,
+    default_grantees: String,
     /// The chosen entries, by their position in the dump.
     roles: std::collections::BTreeMap<usize, Role>,
     tables: Vec<(Name, &'a Dropped)>,
@@ -193,6 +209,16 @@ impl<'a> Selection<'a> {
         if let Some(column) = &dropped.column {
             return self.add_column(table, column, dropped, all);
         }
+        for object in self.objects.iter().filter(|it| it.uses.contains(&name)) {
+            let index = match object.kind() {
+                "INDEX" => Some(object.name.1.as_str()),
+                "CONSTRAINT" => object.name.1.strip_prefix(&name.1).and_then(|it| it.strip_prefix(' ')),
+                _ => None,
+            };
+            if let Some(index) = index.filter(|it| self.existing.contains(&(name.0.clone(), (*it).to_owned()))) {
+                return Err(dropped.name_is_taken(&format!("index {index}")));
+            }
+        }
         self.roles.insert(at, Role::Before);
         self.tables.push((name, dropped));
         Ok(())
@@ -200,6 +226,22 @@ impl<'a> Selection<'a> {
 
     fn chosen(&self, roles: &[Role]) -> impl Iterator<Item = &'a Object<'a>> {
         self.roles.iter().filter(|(_, role)| roles.contains(role)).filter_map(|(at, _)| self.objects.get(*at))
+    }
+
+    /// Whether a table is `ancestor`, or one of its partitions at any depth.
+    fn is_within(&self, table: &Name, ancestor: &Name) -> bool {
+        let attach = self.objects.iter().find(|it| it.kind() == "TABLE ATTACH" && it.name == *table);
+        let mut parents = attach.into_iter().flat_map(|it| &it.uses).filter(|it| *it != table);
+        table == ancestor || parents.any(|parent| self.is_within(parent, ancestor))
+    }
+
+    /// Lists the partitions of a re-created table that were not asked for, instead of attaching them.
+    fn list_other_partitions(&mut self) {
+        for (at, attach) in self.objects.iter().enumerate().filter(|(_, it)| it.kind() == "TABLE ATTACH") {
+            let is_open = self.roles.contains_key(&at) && !self.existing.contains(&attach.name);
+            let table = self.table(&attach.name).filter(|(table, _)| is_open && !self.roles.contains_key(table));
+            self.roles.extend(table.into_iter().flat_map(|(table, _)| [(table, Role::Missing), (at, Role::Missing)]));
+        }
     }
 
     /// Adds the entries that the chosen ones need, and those that depend on them. Returns whether there were any.
@@ -215,6 +257,10 @@ impl<'a> Selection<'a> {
                 let member = other.entry.name.split_once(' ').map(|(_, name)| format!("{} {name} ON ", other.kind()));
                 let is_relation = ["TABLE", "INDEX", "VIEW", "MATERIALIZED VIEW"].contains(&other.kind());
                 (is_relation || is_property && other.kind() != "SCHEMA") && object.uses.contains(&other.name)
+                    || is_property && other.kind() == "SCHEMA" && object.is_property_of_schema(&other.name.1)
+                    || kind == "FK CONSTRAINT"
+                        && other.kind() == "TABLE ATTACH"
+                        && object.uses.iter().any(|it| self.is_within(&other.name, it))
                     || is_property
                         && member.is_some_and(|it| object.entry.name.starts_with(it.trim_start_matches("FK ")))
             };
@@ -249,7 +295,7 @@ impl<'a> Selection<'a> {
         let mut script = Script::default();
         let own = std::mem::take(&mut self.own);
         for object in self.chosen(&[Role::Before]) {
-            let (statement, owner) = object.statements();
+            let (statement, owner) = object.statements(&self.default_grantees);
             let table = self.tables.iter().find(|(name, _)| object.kind() == "TABLE" && *name == object.name);
             let object = table.map_or(statement.object.clone(), |(_, it)| it.label());
             script.before.push(Statement { is_main: table.is_some(), object, ..statement });
@@ -259,7 +305,7 @@ impl<'a> Selection<'a> {
         script.after.extend(own.after);
         let mut parts: Vec<&Object<'_>> = self.chosen(&[Role::After]).collect();
         parts.sort_by_key(|it| PARTS.iter().position(|kind| *kind == it.kind()).unwrap_or(PARTS.len()));
-        for (statement, owner) in parts.into_iter().map(Object::statements) {
+        for (statement, owner) in parts.into_iter().map(|it| it.statements(&self.default_grantees)) {
             script.after.extend([statement].into_iter().chain(owner));
         }
         for object in self.chosen(&[Role::Before, Role::After]).filter(|it| it.kind() == "SEQUENCE") {

@@ -9,6 +9,7 @@ use strongroom_connector::sql_text::{starts_constraint, table_items, tokens, unq
 use strongroom_connector::undrop::{Dropped, Script, Statement};
 
 use crate::native::{DdlObject, parse_ddl};
+use crate::omission::is_shadow_of;
 use crate::quote;
 
 /// The words that end a column's type.
@@ -49,6 +50,11 @@ pub(super) fn script(blobs: &[NativeBlob], dropped: &[Dropped], existing: &[Stri
             add_column(&mut script, it, column, table).ok_or_else(unknown)?;
             continue;
         }
+        let is_there = |object: &&DdlObject| existing.iter().any(|name| name.eq_ignore_ascii_case(&object.name));
+        let is_own = |object: &&DdlObject| table_of(object).is_some_and(|name| name.eq_ignore_ascii_case(&it.class));
+        if let Some(taken) = objects.iter().filter(is_there).find(is_own) {
+            return Err(it.name_is_taken(&format!("{} {}", taken.kind, taken.name)));
+        }
         script.before.push(Statement::main(it, &table.sql, format!("DROP TABLE main.{}", quote::name(&table.name))));
         let own = format!("INSERT INTO sqlite_sequence(name, seq) VALUES ({}, ", quote::text(&table.name));
         let counter = counters.lines().find(|line| line.starts_with(&own));
@@ -57,7 +63,7 @@ pub(super) fn script(blobs: &[NativeBlob], dropped: &[Dropped], existing: &[Stri
     let mut views: Vec<&str> = Vec::new();
     for object in objects.iter().filter(|it| !existing.iter().any(|name| name.eq_ignore_ascii_case(&it.name))) {
         let all = words(tokens(&object.sql));
-        let table = position(&all, "ON").and_then(|at| all.get(at + 1)).map(|it| unquoted(it)).unwrap_or_default();
+        let table = table_of(object).unwrap_or_default();
         let has_column = |it: &Dropped| it.column.as_ref().is_none_or(|column| mentions(&all, column));
         let statement = Statement::new(format!("{} {}", object.kind, object.name), format!("{};", object.sql));
         match object.kind.as_str() {
@@ -68,6 +74,7 @@ pub(super) fn script(blobs: &[NativeBlob], dropped: &[Dropped], existing: &[Stri
                     quote::name(&object.name)
                 )));
             }
+            "virtual table" => add_virtual_table(&mut script, object, &objects, dropped, existing),
             "view" | "trigger"
                 if dropped.iter().any(|it| mentions(&all, &it.class) && has_column(it))
                     || views.iter().any(|view| mentions(&all, view)) =>
@@ -79,6 +86,40 @@ pub(super) fn script(blobs: &[NativeBlob], dropped: &[Dropped], existing: &[Stri
         }
     }
     Ok(script)
+}
+
+/// The table of an index or a trigger.
+fn table_of(object: &DdlObject) -> Option<&str> {
+    let all = words(tokens(&object.sql));
+    let at = position(&all, "ON").filter(|_| ["index", "trigger"].contains(&object.kind.as_str()))?;
+    all.get(at + 1).map(|it| unquoted(it))
+}
+
+/// A virtual table comes back with the last of the shadow tables in which it keeps its data.
+fn add_virtual_table(
+    script: &mut Script,
+    table: &DdlObject,
+    all: &[DdlObject],
+    dropped: &[Dropped],
+    existing: &[String],
+) {
+    let mut shadows = all.iter().filter(|it| it.kind == "table" && is_shadow_of(&it.name, &table.name));
+    let is_created =
+        |it: &DdlObject| dropped.iter().any(|dropped| dropped.class == it.name && dropped.column.is_none());
+    if !shadows.clone().any(is_created) {
+        return;
+    }
+    let sql = format!("{}; PRAGMA writable_schema = RESET;", table.sql);
+    let statement = Statement::new(format!("virtual table {}", table.name), sql);
+    if shadows.all(|it| is_created(it) || existing.contains(&it.name)) {
+        script.after.push(statement.with_undo(format!(
+            "PRAGMA writable_schema = ON; DELETE FROM main.sqlite_schema WHERE type = 'table' AND name = {}; \
+             PRAGMA writable_schema = RESET",
+            quote::text(&table.name)
+        )));
+    } else {
+        script.missing.push(statement);
+    }
 }
 
 fn add_column(script: &mut Script, dropped: &Dropped, column: &str, table: &DdlObject) -> Option<()> {
@@ -114,7 +155,7 @@ fn add_column(script: &mut Script, dropped: &Dropped, column: &str, table: &DdlO
         }
     }
     if !clauses.trim().is_empty() {
-        script.after.push(definition(&table.name, &name, [&bare, clauses.trim()], &label));
+        script.after.extend(definitions(&table.name, &name, [&bare, clauses.trim()], &label));
     }
     for (number, columns) in uniques.into_iter().enumerate() {
         let index = quote::name(&format!("{}_{column}_unique_{}", table.name, number + 1));
@@ -126,25 +167,51 @@ fn add_column(script: &mut Script, dropped: &Dropped, column: &str, table: &DdlO
     Some(())
 }
 
-/// Appends a column's clauses to its bare definition.
-fn definition(table: &str, column: &str, [bare, clauses]: [&str; 2], label: &str) -> Statement {
-    let all = words(tokens(clauses));
-    let is_required = all.windows(2).any(|it| it.concat().eq_ignore_ascii_case("NOTNULL"));
+/// Appends a column's clauses to its bare definition. `NOT NULL` follows separately, because newer rows may violate it.
+fn definitions(table: &str, column: &str, [bare, clauses]: [&str; 2], label: &str) -> Vec<Statement> {
     let (quoted, text) = (quote::name(table), quote::text(table));
-    let (old, new) = (quote::text(&format!(", {bare}")), quote::text(&format!(", {bare} {clauses}")));
-    // A row that was never written since `ADD COLUMN` would show the new default. That is right for a required column.
-    let store = if is_required {
-        String::new()
-    } else {
-        format!("UPDATE main.{quoted} SET {column} = NULL WHERE {column} IS NULL; ")
-    };
-    let sql = format!(
-        "{store}PRAGMA writable_schema = ON; \
-         UPDATE main.sqlite_schema SET sql = replace(sql, {old}, {new}) WHERE type = 'table' AND name = {text} COLLATE NOCASE; \
-         PRAGMA writable_schema = RESET;"
-    );
     let check = format!("SELECT quick_check FROM pragma_quick_check({text}) WHERE quick_check <> 'ok'");
-    Statement { check: Some(check), ..Statement::new(format!("{clauses} on {label}"), sql) }
+    let item = |clauses: &str| quote::text(format!(", {bare} {clauses}").trim_end());
+    // A row that was never written since `ADD COLUMN` would show a new default, so each gets a value of its own.
+    let statement = |object: &str, value: &str, earlier: &str, clauses: &str| {
+        let sql = format!(
+            "UPDATE main.{quoted} SET {column} = {value} WHERE {column} IS NULL; PRAGMA writable_schema = ON; \
+             UPDATE main.sqlite_schema SET sql = replace(replace(sql, {}, {bare}), {bare}, {}) \
+             WHERE type = 'table' AND name = {text} COLLATE NOCASE; PRAGMA writable_schema = RESET;",
+            item(earlier),
+            item(clauses),
+            bare = item(""),
+        );
+        Statement { check: Some(check.clone()), ..Statement::new(format!("{object} on {label}"), sql) }
+    };
+    let parts = split_clauses(clauses);
+    let is_required = |part: &&String| {
+        words(tokens(part)).windows(2).any(|it| it.concat().eq_ignore_ascii_case("NOTNULL")) && !part.contains('(')
+    };
+    let optional = parts.iter().filter(|it| !is_required(it)).map(String::as_str).collect::<String>();
+    let optional = optional.trim();
+    let mut all = Vec::from_iter((!optional.is_empty()).then(|| statement(optional, "NULL", "", optional)));
+    if parts.iter().any(|it| is_required(&it)) {
+        let default =
+            parts.iter().find_map(|it| it.split_at_checked(7).filter(|it| it.0.eq_ignore_ascii_case("DEFAULT")));
+        all.push(statement("NOT NULL", default.map_or("NULL", |it| it.1.trim()), optional, clauses));
+    }
+    all
+}
+
+/// Splits a column's clauses where one begins.
+fn split_clauses(clauses: &str) -> Vec<String> {
+    let (mut parts, mut depth, mut previous) = (vec![String::new()], 0_usize, "");
+    for token in tokens(clauses) {
+        let continues = ["not", "set", "default"].iter().any(|it| it.eq_ignore_ascii_case(previous));
+        if depth == 0 && !continues && CLAUSES.iter().any(|it| it.eq_ignore_ascii_case(token)) {
+            parts.push(String::new());
+        }
+        depth = (depth + usize::from(token == "(")).saturating_sub(usize::from(token == ")"));
+        parts.last_mut().into_iter().for_each(|part| part.push_str(token));
+        previous = if token.trim().is_empty() { previous } else { token };
+    }
+    parts
 }
 
 fn words<'a>(tokens: impl Iterator<Item = &'a str>) -> Vec<&'a str> {

@@ -31,9 +31,7 @@ fn outline(subject: &Subject, plan: &Plan) -> Vec<String> {
     let totals = [Action::Create, Action::Overwrite, Action::Delete].map(|it| (it.word(), plan.count(it)));
     let mut left: u64 = totals.iter().map(|(_, count)| count).sum();
     let mut lines = vec![totals.map(|(verb, count)| format!("{} to {verb}", text::count(count))).join(", ")];
-    lines.extend(
-        plan.definition_changes().map(|it| text::shown(it.message.split(", with: ").next().unwrap_or_default())),
-    );
+    lines.extend(plan.definition_changes().map(|it| text::shown(&it.message)));
     let mut bytes = 0;
     for (record, name) in plan.records.iter().zip(subject.names(plan)).filter(|(it, _)| it.action.is_change()) {
         let written = plan.fields(&record.triple).into_iter().filter(|it| it.wanted != it.live);

@@ -196,7 +196,7 @@ impl Detector<'_> {
     /// Reports a dropped class that is too small for the thresholds.
     fn report_drop(&mut self, name: &str) {
         let Some(before) = self.input.before(name).filter(|before| before.records > 0) else { return };
-        let is_checked = matches!(self.input.rules(name).limit(Check::Removed, None), None | Some(Limit::Share { .. }));
+        let is_checked = self.input.rules(name).counts_drop();
         if is_checked && !self.is_restored(name) && self.comparison.anomalies.iter().all(|it| it.class != name) {
             let anomaly = Anomaly::new(AnomalyKind::Dropped, name, before.records, before.records);
             self.report(anomaly, Evidence::Root(before.root));

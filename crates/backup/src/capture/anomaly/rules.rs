@@ -61,6 +61,16 @@ impl<'a> ClassRules<'a> {
         }
     }
 
+    /// Whether dropping the whole table counts. A log is pruned routinely, but only its numbered parts are dropped.
+    pub(super) fn counts_drop(&self) -> bool {
+        let limit = if self.is_log && !self.class.contains(|it: char| it.is_ascii_digit()) {
+            Threshold::find(self.thresholds, Check::Removed, self.class, None).map(|(_, limit)| limit)
+        } else {
+            self.limit(Check::Removed, None)
+        };
+        matches!(limit, None | Some(Limit::Share { .. }))
+    }
+
     /// Which changes of a field count.
     pub(super) fn counted(&self, field: &str) -> Counted {
         let own = Threshold::find(self.thresholds, Check::Changed, self.class, Some(field));

@@ -73,7 +73,11 @@ fn column_findings(snapshot: &ClassSchema, live: &LiveClass, common: &[ColumnId]
         .map(|c| c.name.as_str())
         .collect();
     if !less.is_empty() {
-        let message = format!("the target lacks columns that the snapshot has: {}", less.join(", "));
+        let message = format!(
+            "the target lacks columns that the snapshot has: {}; in a SQL database, \
+             `restore --field CLASS.COLUMN` re-creates a dropped one",
+            less.join(", ")
+        );
         findings.push(note(Severity::Warning, message));
     }
     for column in &snapshot.columns {

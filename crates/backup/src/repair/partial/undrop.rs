@@ -10,7 +10,8 @@ use strongroom_connector::live::{Hold, Intent, LiveClass, LiveTarget};
 use strongroom_connector::row::{Row, key_columns};
 use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::Finding;
-use strongroom_connector::undrop::{Dropped, Script, Statement};
+use strongroom_connector::sql_text::{tokens, unquoted};
+use strongroom_connector::undrop::{Dropped, SQL_FOLLOWS, Script, Statement};
 use strongroom_core::manifest::ManifestBody;
 use strongroom_core::profile::RecordRule;
 use strongroom_core::record::{ClassSchema, Column, ColumnId};
@@ -113,9 +114,19 @@ impl Undrop {
         schema.columns.iter().filter(|it| self.has_column(&schema.name, &it.name)).map(|it| it.id).collect()
     }
 
+    /// Whether a column of a re-created table was added later. A column that a profile omits is only in the definition.
+    fn is_later_column(&self, class: &str, column: &Column) -> bool {
+        let label = Dropped { class: class.to_owned(), column: None }.label();
+        let mut definition = self.script.before.iter().filter(|it| it.object == label).flat_map(|it| tokens(&it.sql));
+        self.has_table(class)
+            && self.schema(class).is_some_and(|it| it.column(column.id).is_none())
+            && !is_generated(column)
+            && !definition.any(|word| unquoted(word) == column.name)
+    }
+
     /// What a plan says about it.
     pub(super) fn findings(&self) -> Vec<Finding> {
-        let Script { before, after, missing } = &self.script;
+        let Script { before, after, missing, .. } = &self.script;
         let verb = if self.is_undo { "is dropped again" } else { "is re-created" };
         let mut others: Vec<&str> = Vec::new();
         for statement in before.iter().chain(after).filter(|_| !self.is_undo) {
@@ -125,11 +136,10 @@ impl Undrop {
                 others.push(&statement.object);
             }
         }
-        let mut with = (!others.is_empty()).then(|| format!(", with: {}", others.join("; ")));
-        let mut findings = Vec::new();
-        for (at, dropped) in self.dropped.iter().enumerate() {
-            let with = with.take_if(|_| at + 1 == self.dropped.len()).unwrap_or_default();
-            findings.push(Caveat::ChangesDefinition.note(&dropped.class, format!("{} {verb}{with}", dropped.label())));
+        let note = |it: &Dropped| Caveat::ChangesDefinition.note(&it.class, format!("{} {verb}", it.label()));
+        let mut findings: Vec<Finding> = self.dropped.iter().map(note).collect();
+        if !others.is_empty() {
+            findings.push(Finding::note("also re-created", others.join("; ")));
         }
         let missing = missing.iter().filter(|_| !self.is_undo);
         findings.extend(missing.map(|it| left_out(it, "the target lacks it too, and it is not re-created")));
@@ -143,14 +153,16 @@ pub fn has_table_definitions(body: &ManifestBody) -> bool {
 }
 
 fn left_out(statement: &Statement, reason: &str) -> Finding {
-    // Findings are shown on one line. Indentation follows a line break, which pg_dump never puts into a name.
-    let has_literal_break = statement.sql.split('\'').skip(1).step_by(2).any(|it| it.contains('\n'));
-    let sql = if has_literal_break || statement.sql.contains("--") {
-        statement.sql.trim().to_owned()
+    let sql = statement.client_sql.as_ref().unwrap_or(&statement.sql).trim();
+    let has_literal_break = sql.split('\'').skip(1).step_by(2).any(|it| it.contains('\n'));
+    let needs_lines = has_literal_break || statement.client_sql.is_some() || sql.contains("--") || sql.contains('$');
+    let message = if needs_lines && sql.contains('\n') {
+        format!("{reason}. {SQL_FOLLOWS}{sql}")
     } else {
-        statement.sql.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
+        let lines: Vec<&str> = sql.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        format!("{reason}. Its SQL: {}", lines.join(" "))
     };
-    Caveat::LeftOut.finding(&statement.object, format!("{reason}. Its SQL: {sql}"))
+    Caveat::LeftOut.finding(&statement.object, message)
 }
 
 /// The selected columns whose values have no place in the target.

@@ -9,7 +9,7 @@ use strongroom_backup::repair::partial::has_table_definitions;
 use strongroom_backup::snapshot::masking::is_masked;
 use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::id::SnapshotId;
-use strongroom_core::manifest::JournalCheck;
+use strongroom_core::manifest::{JournalCheck, ManifestBody};
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
@@ -77,7 +77,9 @@ impl SuspectChange {
         let journal = body.journal().filter(|it| it.until.is_some() && !matches!(it.check, JournalCheck::Failed(_)));
         let before_gap = journal.as_ref().and_then(|it| it.gap.as_ref().and(it.until));
         let from = before_gap.map(|time| format!("{source} --at {time}")).or(comparison.previous.map(text::short));
-        let undrop = undrop_options(&comparison).zip(from).filter(|_| has_table_definitions(&body));
+        let previous = || reader.decryptor().body(manifests.select(&comparison.previous?.to_string()).ok()?).ok();
+        let empty = || previous().map(|previous| dropped_empty_tables(&previous, &body)).unwrap_or_default();
+        let undrop = undrop_options(&comparison, empty).zip(from).filter(|_| has_table_definitions(&body));
         let undrop = undrop.map(|(options, from)| format!("strongroom restore {from} {options} --to {}", target()));
         let has_undrop = undrop.is_some() && can_revert;
         let revert_commands: Vec<String> = match upload {
@@ -110,14 +112,28 @@ impl SuspectChange {
 }
 
 /// The options of `restore` that bring back the dropped tables and columns.
-fn undrop_options(comparison: &Comparison) -> Option<String> {
+fn undrop_options(comparison: &Comparison, empty_tables: impl FnOnce() -> Vec<String>) -> Option<String> {
     let option = |it: &Anomaly| match &it.field {
         Some(column) => format!("--field {}", text::quoted(&format!("{}.{column}", it.class))),
         None => format!("--class {}", text::quoted(&it.class)),
     };
-    let options: Vec<String> =
-        comparison.anomalies.iter().filter(|it| it.kind == AnomalyKind::Dropped).map(option).collect();
+    let dropped = comparison.anomalies.iter().filter(|it| it.kind == AnomalyKind::Dropped);
+    let mut options: Vec<String> = dropped.clone().map(option).collect();
+    if dropped.clone().any(|it| it.field.is_none()) {
+        options.extend(empty_tables().iter().map(|it| format!("--class {}", text::quoted(it))));
+    }
     (!options.is_empty()).then(|| options.join(" "))
+}
+
+/// The empty tables that are gone, such as partitions. There are none if a table is new, because one may be renamed.
+fn dropped_empty_tables(old: &ManifestBody, new: &ManifestBody) -> Vec<String> {
+    let [before, after] = [old, new].map(|body| body.classes.iter().map(|it| &it.name).collect::<BTreeSet<_>>());
+    let is_dropped = |name| after.is_subset(&before) && !after.contains(name);
+    old.classes
+        .iter()
+        .filter(|it| it.captured && it.records == 0 && is_dropped(&it.name))
+        .map(|it| it.name.clone())
+        .collect()
 }
 
 fn titles(reader: &SnapshotReader, ends: [SnapshotId; 2]) -> Result<Vec<String>, Failure> {

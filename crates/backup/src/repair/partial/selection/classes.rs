@@ -113,7 +113,10 @@ impl Selection<'_, '_> {
         let is_whole = self.inputs.asked.classes.iter().any(|class| class == name);
         let table = match (self.session.session.refusal(schema), self.session.class(name, Some(schema))?) {
             (Some(reason), _) => Err(Unusable { reason, is_tolerated: schema.is_keyless() }),
-            (None, None) => Err(Unusable { reason: "the target has no such table".to_owned(), is_tolerated: true }),
+            (None, None) => {
+                let reason = "the target has no such table; `restore --class` re-creates a dropped one".to_owned();
+                Err(Unusable { reason, is_tolerated: true })
+            }
             (None, Some(live)) => {
                 let map = self.column_map(schema, &live, &rule)?;
                 self.table(schema, &live, map, is_whole)

@@ -34,6 +34,15 @@ pub(in crate::repair::partial) fn add_later_values(
         if rows.len() > RECORDS_MAX {
             return Err(too_much());
         }
+        for column in schema.columns.iter().filter(|it| undrop.is_later_column(&schema.name, it)) {
+            if rows.iter().any(|row| row.value(column.id).is_some()) {
+                refusals.push(format!(
+                    "{}: its column {} was added after the restore, and no safety copy could bring its values back. \
+                     Drop that column first",
+                    schema.name, column.name
+                ));
+            }
+        }
         let own = triples.iter().enumerate().filter(|(_, it)| it.class == number && it.live.is_some());
         let known: HashMap<Vec<u8>, usize> = own.map(|(at, it)| (it.key.clone(), at)).collect();
         let Some(plan) = KeyPlan::new(schema) else {
@@ -56,16 +65,17 @@ pub(in crate::repair::partial) fn add_later_values(
         later.sort_by(|one, other| one.0.cmp(&other.0));
         // The restore gave a required column's default to the rows that the snapshot lacks.
         let is_required = |id| undrop.schema(&schema.name).and_then(|it| it.column(id)).is_some_and(|it| !it.nullable);
-        let is_default = !is_table
-            && columns.iter().copied().all(is_required)
-            && later.windows(2).all(|pair| matches!(pair, [a, b] if a.1.differing(&b.1, &columns).is_empty()));
+        let (required, optional): (Vec<_>, Vec<_>) = columns.iter().copied().partition(|id| is_required(*id));
+        let are_equal =
+            later.windows(2).all(|pair| matches!(pair, [a, b] if a.1.differing(&b.1, &required).is_empty()));
+        let is_default = |row: &Row| !is_table && are_equal && optional.iter().all(|id| row.value(*id).is_none());
         triples.extend(later.into_iter().map(|(key, row)| Triple {
             class: number,
             key,
             key_text: row.key_text(schema),
             origin: Origin::Asked,
             wanted: without(&row),
-            base: Base::Known(if is_default { Some(row.clone()) } else { without(&row) }),
+            base: Base::Known(if is_default(&row) { Some(row.clone()) } else { without(&row) }),
             live: Some(row),
         }));
     }

@@ -171,7 +171,13 @@ impl UndropSession {
         let (added, kept) = known.columns.into_iter().partition(|it| self.undrop.has_column(name, &it.name));
         known.columns = kept;
         let Some(mut class) = self.inner.describe(&[(name, Some(&known))])?.pop().flatten() else { return Ok(None) };
-        class.schema.columns.retain(|it| !self.undrop.has_column(name, &it.name));
+        let created: Vec<Column> =
+            class.schema.columns.extract_if(.., |it| self.undrop.has_column(name, &it.name)).collect();
+        // MySQL puts a column back in its place, and renumbers those after it.
+        for column in &mut class.schema.columns {
+            let ordinal = column.source_ordinal;
+            column.source_ordinal -= created.iter().map(|it| u32::from(it.source_ordinal < ordinal)).sum::<u32>();
+        }
         class.schema.columns.extend::<Vec<Column>>(added);
         class.schema.columns.sort_by_key(|column| column.id);
         Ok(Some(self.detached(class)))
@@ -182,7 +188,8 @@ impl UndropSession {
         let (name, own) = (class.schema.name.clone(), self.undrop.columns_in(&class.schema));
         let is_free = |columns: &[ColumnId]| !columns.iter().any(|id| own.contains(id));
         class.schema.columns.iter_mut().for_each(|it| it.nullable |= own.contains(&it.id));
-        class.triggers.retain(|_| !self.undrop.has_table(&name));
+        let are_disabled = !own.is_empty() && self.undrop.script.disables_triggers && !self.undrop.is_undo;
+        class.triggers.retain(|_| !self.undrop.has_table(&name) && !are_disabled);
         class.uniques.retain(|it| is_free(&it.columns));
         class.references.retain(|it| is_free(&it.columns));
         class.referrers.retain(|it| {
