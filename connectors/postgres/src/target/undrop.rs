@@ -12,7 +12,7 @@ use strongroom_connector::undrop::{Dropped, Script, Statement};
 
 use super::contents::Contents;
 use super::ddl::{Entry, tablespace};
-use super::lexer::{Token, has_words, tokens};
+use super::lexer::{Token, has_words, statements, tokens};
 use crate::blobs::{self, model::SequenceState};
 use crate::names::{literal, parse_class_name, qualified, quoted};
 use crate::session::Session;
@@ -68,7 +68,8 @@ pub(crate) fn script(session: &mut Session, native: &[NativeBlob], dropped: &[Dr
     let existing = rows.iter().map(|row| Ok((session.text(row, 0)?, session.text(row, 1)?)));
     let existing = existing.collect::<Result<_, SourceError>>()?;
     let contents = Contents::parse(native)?;
-    let objects: Vec<Object<'_>> = contents.entries().map(Object::new).collect();
+    let entries: Vec<Entry> = contents.entries().flat_map(with_own_attachment).collect();
+    let objects: Vec<Object<'_>> = entries.iter().map(Object::new).collect();
     let default_grantees = surroundings::default_grantees(session)?;
     let mut selection = Selection { objects: &objects, existing, default_grantees, ..Selection::default() };
     for it in dropped {
@@ -80,6 +81,17 @@ pub(crate) fn script(session: &mut Session, native: &[NativeBlob], dropped: &[Dr
     let mut script = selection.script(&blobs::parse::<Vec<SequenceState>>(native, "sequences")?);
     surroundings::disable_triggers(session, dropped, &mut script)?;
     Ok(script)
+}
+
+/// Before PostgreSQL 14, a partition's own entry attaches it. This moves that statement to an entry of its own.
+fn with_own_attachment(entry: &Entry) -> Vec<Entry> {
+    let is_attachment = |sql: &&str| has_words(&tokens(sql), &["ATTACH", "PARTITION"]);
+    let Some(sql) = (entry.kind == "TABLE").then(|| statements(&entry.body).into_iter().find(is_attachment)).flatten()
+    else {
+        return vec![entry.clone()];
+    };
+    let table = Entry { body: entry.body.replacen(sql, "", 1), ..entry.clone() };
+    vec![table, Entry { kind: "TABLE ATTACH".to_owned(), body: sql.to_owned(), ..entry.clone() }]
 }
 
 /// An entry with the names that it contains.
