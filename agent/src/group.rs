@@ -22,7 +22,7 @@ use strongroom_core::incident::Incident;
 use strongroom_core::seal::VerifyingKey;
 use strongroom_host::members::AttemptResult;
 use strongroom_host::{Members, Unanswered, incidents};
-use strongroom_model::agent_tasks::{AgentTasks, LocalSources};
+use strongroom_model::former_agents::{AgentOrders, AgentReport};
 pub use strongroom_proto::agents::v1::BaseState;
 use strongroom_proto::agents::v1::agents_client::AgentsClient;
 use strongroom_proto::agents::v1::{
@@ -196,7 +196,7 @@ fn decode_source(listed: &Source) -> Result<Protected, GroupError> {
 
 /// Reports the state of this agent's sources, and returns the agent's pending key switches and erasures. A leader whose
 /// release lacks this request yields no tasks.
-pub(crate) async fn sync_sources(members: &Members, local: &LocalSources) -> Result<AgentTasks, GroupError> {
+pub(crate) async fn sync_sources(members: &Members, local: &AgentReport) -> Result<AgentOrders, GroupError> {
     let request = &SyncSourcesRequest { state: serde_json::to_vec(local).unwrap_or_default() };
     let json = ask(members, |mut client| async move {
         let reply = match client.sync_sources(request.clone()).await {
@@ -209,7 +209,7 @@ pub(crate) async fn sync_sources(members: &Members, local: &LocalSources) -> Res
             None => Err(Failure::default()),
         })
     });
-    let Some(json) = json.await? else { return Ok(AgentTasks::default()) };
+    let Some(json) = json.await? else { return Ok(AgentOrders::default()) };
     serde_json::from_slice(&json).map_err(|_| GroupError::Senseless("this agent's tasks"))
 }
 

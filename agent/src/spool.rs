@@ -34,6 +34,8 @@ pub use offline::{
     SpoolPosition, add_manifest, discard, go_on_behind, set_delivered, spooled_snapshot, waiting_snapshots,
 };
 use segments::SpooledJournal;
+#[doc(hidden)]
+pub use segments::unconfirmed_segments;
 pub use segments::{SegmentSpool, ShippingProgress};
 pub use source_index::{ActiveRun, WaitingManifest, WaitingPack};
 use source_index::{PACKS, SourceIndex, manifest_path, pack_path};

@@ -131,14 +131,15 @@ fn for_session(console: &Console, client: Client) -> Client {
 fn admit(console: &Console, request: &Request, person: Authenticated) -> Result<Response, Failure> {
     let Authenticated { login, subject, former_subject, mut addresses, groups, groups_advice } = person;
     let account = Account { roles: console.settings.roles_of(&groups), login, subject };
+    let directory = console.settings.directory.clone().unwrap_or_default();
     if account.roles.is_empty() {
+        sessions::end_all(console, &people::dismiss(&console.client, &directory, &account.subject));
         let what = format!("none of the groups of {} has a role", account.login);
         let next = "Ask an administrator to add you to a group under [roles] in the console's settings.";
         return Err(
             Failure::because(Code::LoginFailed, what, describe_groups(&groups)).advise(groups_advice.unwrap_or(next))
         );
     }
-    let directory = console.settings.directory.clone().unwrap_or_default();
     let admission = locked(&console.logins.admission);
     former_subject.map(|former| people::rebind(&directory, &account, &former)).transpose()?;
     let client = people::admit(&console.client, &directory, &account).map_err(|failure| match failure.request() {

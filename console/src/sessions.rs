@@ -124,6 +124,11 @@ pub(crate) fn find(console: &Console, request: &Request) -> Option<Arc<Session>>
     Some(Arc::clone(session))
 }
 
+/// Ends every session of these operators.
+pub(crate) fn end_all(console: &Console, operators: &[String]) {
+    locked(&console.sessions.0).retain(|_, (session, _)| !operators.contains(&session.person.name));
+}
+
 pub(crate) fn end(console: &Console, request: &Request) {
     if let Some(secret) = request.cookie(&cookie_name(console, "session")) {
         locked(&console.sessions.0).remove(secret);

@@ -13,6 +13,8 @@
 //!   identity.pem …            the depot's TLS identity
 //!   receipt-key               the key that signs receipts; the coordinator has its public key
 //!   scrub.json                the scrub's progress and findings
+//!   deletions/                the deletions that wait for the depot's delay
+//!   restrictions.json         the cluster's rules, holds and keyrings, for a coordinator that is recovered
 //!   group/                    backups of the cluster state
 //!   residency/                the depot's jurisdiction, and the sources' residency policies
 //!   data/<domain>/<source>/   one source's repository (packs, manifests, keyring), which `strongroom` can read
@@ -28,6 +30,7 @@ mod heartbeat;
 mod peers;
 mod problems;
 mod repositories;
+mod restrictions;
 pub(crate) mod scrubbing;
 mod settings;
 pub mod replies;
@@ -71,6 +74,7 @@ use strongroom_platform::transport::{Listener, ResetSecret, SOCKET_BUFFER_BYTES,
 use tokio::task::JoinSet;
 use zeroize::Zeroizing;
 
+use crate::delay::DeletionDelay;
 use crate::server::{Capacity, Maintenance, Server, ServerContext};
 
 // Aliases for programs written against an earlier release.
@@ -200,11 +204,12 @@ pub async fn run(
     let seed = receipt_seed(home.read(RECEIPT_KEY)?)?;
     let key = signing_key(settings.profile(), &seed)?;
     let reset = ResetSecret::new(labelled_hash(settings.profile(), "resets", &*seed));
-    let group = Arc::new(CoordinatorClient::new(Members::new(Arc::clone(&transport), settings.members.clone())));
+    let members = Members::new(Arc::clone(&transport), settings.members.clone());
+    let group = Arc::new(CoordinatorClient::new(members).keeping_restrictions(&home));
+    let delay = settings.delete_after_s.map(|it| Arc::new(DeletionDelay::open(&home, it, Arc::clone(&machine.clock))));
     let stores = open_repositories(&home, &settings, machine).await?;
     let mut announcing = JoinSet::new();
-    let own = key.verifying_key().clone();
-    announcing.spawn(announce(Arc::clone(&group), settings.clone(), own, machine.clone()));
+    announcing.spawn(announce(Arc::clone(&group), settings.clone(), key.verifying_key().clone(), machine.clone()));
     let capacity = Arc::new(Capacity::new(settings.capacity_bytes));
     let site = ServerContext {
         limits: settings.limits(),
@@ -215,7 +220,7 @@ pub async fn run(
         group: Arc::clone(&group) as _,
         clock: Arc::clone(&machine.clock),
     };
-    let server = Arc::new(Server::new(Arc::new(site)).with_policies(home.policies(&id.0)));
+    let server = Arc::new(Server::new(Arc::new(site)).with_policies(home.policies(&id.0)).with_delay(delay.clone()));
     let dialer = DepotDialer::new(&transport, Arc::clone(&machine.clock))?;
     let neighbours = Arc::new(RemotePeers(Arc::new(dialer)));
     let entropy = Arc::clone(&machine.entropy);
@@ -236,6 +241,7 @@ pub async fn run(
         held: Arc::default(),
     };
     announcing.spawn(Heartbeats::new(&pages, Arc::clone(&group), &home, &settings).send());
+    announcing.spawn(DeletionDelay::keep_counting(delay.clone()));
     let health = notify.health().own_address(settings.health.as_deref());
     let asked = listen_for_health(health).await.map_err(|source| DaemonError::listen(health, source))?;
     tracing::info!(address = %listener.address(), depot = %id, "depot started");
@@ -252,7 +258,7 @@ pub async fn run(
         () = Box::pin(upkeep.keep_filled(machine.clock.as_ref())) => {}
         () = Box::pin(upkeep.keep_checked(machine.clock.as_ref())) => {}
         () = Box::pin(scrubber.scrub_forever(machine.clock.as_ref())) => {}
-        () = back_up_cluster_state(&home, &group, settings.limits().free_bytes_min, machine.clock.as_ref()) => {}
+        () = back_up_cluster_state(&home, &group, settings.free_bytes_min, delay.as_ref(), machine.clock.as_ref()) => {}
         () = keep_renewed(&home, &transport, &settings.members, machine.clock.as_ref()) => {}
         () = probe.keep() => {}
         () = notify.keep_alive() => {}

@@ -80,7 +80,7 @@ impl Collector<'_> {
         })
     }
 
-    fn sequences(&self) -> Result<Sequences, BackendError> {
+    pub(crate) fn sequences(&self) -> Result<Sequences, BackendError> {
         Ok(self.depot.backend().list_manifests_of(self.source)?.iter().map(|it| it.sequence).collect())
     }
 
@@ -198,8 +198,19 @@ impl Collector<'_> {
         order: &ExtendedOrder,
         may_go_on: &mut dyn FnMut() -> bool,
     ) -> Result<Swept, BackendError> {
+        self.sweep_files(packs, &order.pruned(), order, may_go_on)
+    }
+
+    /// Like [`Self::sweep_and_prune`], with the manifests given by the caller.
+    pub(crate) fn sweep_files(
+        &self,
+        packs: &[StoredPack],
+        manifests: &Sequences,
+        order: &ExtendedOrder,
+        may_go_on: &mut dyn FnMut() -> bool,
+    ) -> Result<Swept, BackendError> {
         let swept = self.sweep(packs, may_go_on)?.and(self.sweep_journal(order, may_go_on)?);
-        let due = self.sequences()?.within(&order.pruned());
+        let due = self.sequences()?.within(manifests);
         if swept.is_interrupted || due.is_empty() {
             return Ok(swept);
         }

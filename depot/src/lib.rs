@@ -7,6 +7,8 @@
 //! a program, and `embedded` runs it inside a command.
 
 pub mod daemon;
+#[doc(hidden)]
+pub mod delay;
 pub mod embedded;
 pub mod gc;
 pub mod integrity;

@@ -22,6 +22,7 @@ mod checks;
 mod collection;
 mod confirmation;
 mod coordinator;
+mod delayed;
 mod erasures;
 mod replication;
 pub(crate) mod key_updates;
@@ -204,6 +205,12 @@ pub trait Stores: Send + Sync {
         Ok(Deletion::Done)
     }
 
+    /// Whether [`Self::erase_hidden`] can find anything to delete.
+    #[doc(hidden)]
+    fn has_hidden_files(&self) -> bool {
+        false
+    }
+
     /// Restores the directory and the `format` file of a source's repository, if they were lost while it was open.
     fn repair_format(&self, _source: SourceId) -> Result<(), DepotError> {
         Ok(())
@@ -356,6 +363,15 @@ impl Server {
     #[must_use]
     pub fn with_policies(self, policies: PolicyStore) -> Self {
         Self { policies, ..self }
+    }
+
+    /// Makes the server wait before it deletes anything.
+    pub(crate) fn with_delay(self, delay: Option<Arc<crate::delay::DeletionDelay>>) -> Self {
+        Self { collections: Arc::new(Collections::with_delay(delay)), ..self }
+    }
+
+    pub(crate) fn delay(&self) -> Option<&crate::delay::DeletionDelay> {
+        self.collections.delay.as_deref()
     }
 
     /// Returns the server's counters since it started.

@@ -4,6 +4,7 @@ mod checks;
 mod checkpoints;
 mod cluster;
 mod coordinator;
+mod exposure;
 mod recovery;
 mod sockets;
 

@@ -15,6 +15,7 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_notify::settings::Targets;
 use strongroom_operations::Client;
+use strongroom_operations::govern::approval_batch::Batch;
 use strongroom_operations::govern::keys::domain::read_keyring;
 use strongroom_operations::installation::coordinator::Coordinator;
 use strongroom_operations::installation::coordinator::members::ask_leader;
@@ -123,13 +124,19 @@ fn create(
         is_renewal: identities.is_some(),
     };
     warn_of_limits(client, &invitation, is_coordinator);
-    let mut token_ids = Vec::new();
+    let (mut token_ids, mut tokens, mut batch) = (Vec::new(), Vec::new(), Batch::default());
     for role in request.roles.iter().filter(|_| !request.is_plan) {
         let (word, site) = if *role == HostRole::Coordinator { ("member", "") } else { (role.word(), request.site) };
         let (region, site, name, life) = (region.clone(), site.to_owned(), name.clone(), request.life);
         let token = tokens::generate(&coordinator, client)?;
         let renews = identities.and_then(|identities| identities.get(role)).cloned().unwrap_or_default();
-        tokens::register(&mut coordinator, &token, &Wanted { role: word, region, site, name, renews, life })?;
+        let wanted = Wanted { role: word, region, site, name, renews, life };
+        batch.token(&token, &wanted);
+        tokens.push((role, token, wanted));
+    }
+    batch.require_approval(&mut coordinator)?;
+    for (role, token, wanted) in tokens {
+        tokens::register(&mut coordinator, &token, &wanted)?;
         token_ids.push(token.id().to_string());
         invitation.tokens.insert(*role, token.to_text().to_string());
     }

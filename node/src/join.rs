@@ -34,7 +34,7 @@ use crate::layout::joined::{self, HostSettings, JoinedHost};
 use crate::layout::{HostLayout, HostRole};
 use crate::room::daemons::{Addresses, STORE_CAPACITY};
 #[doc(hidden)]
-pub use compat::join;
+pub use compat::{join, join_with};
 
 /// How to join.
 pub struct JoinRequest<'a> {
@@ -46,6 +46,18 @@ pub struct JoinRequest<'a> {
     pub capacity: Option<u64>,
     /// The URL of an object store for the depot.
     pub store: Option<&'a str>,
+}
+
+/// Everything that `join` takes.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct JoinOptions<'a> {
+    /// The token, the addresses and the depot's storage.
+    pub request: &'a JoinRequest<'a>,
+    /// What a daemon's token lacks.
+    pub context: TokenContext<'a>,
+    /// How long the depot keeps a file after an order to delete it.
+    pub delete_after_s: Option<u32>,
 }
 
 /// A host that has joined.
@@ -68,20 +80,22 @@ pub struct JoinDocument {
 }
 
 /// Joins the cluster of a token of either format, in the client's room directory.
-pub fn join_with(
-    client: &Client,
-    request: &JoinRequest<'_>,
-    context: TokenContext<'_>,
-) -> Result<JoinDocument, Failure> {
+#[doc(hidden)]
+pub fn join_cluster(client: &Client, options: JoinOptions<'_>) -> Result<JoinDocument, Failure> {
+    let JoinOptions { request, context, delete_after_s } = options;
     let invitation = daemon_token::invitation(client, &read_token(request.token)?, context)?;
     let roles: BTreeSet<HostRole> = invitation.tokens.keys().copied().collect();
     let path = client.room_path()?;
     let path = std::path::absolute(&path).unwrap_or(path);
+    if invitation.is_renewal && delete_after_s.is_some() {
+        return Err(Failure::new(Code::Usage, "a renewal keeps the host's settings, so --delete-after does not apply")
+            .advise("Leave it out. To change the delay, set delete_after_s in the depot's config.toml."));
+    }
     if invitation.is_renewal {
         return renewal::rejoin(client, &path, request, &invitation);
     }
     let existing = existing_roles(&path, &invitation)?;
-    check(client, &path, request, &roles)?;
+    check(client, &path, options, &roles)?;
     let at = request.listen.resolve(&own_address(&invitation.endpoints)?.to_string())?;
     let listening = [(HostRole::Coordinator, &at.coordinator), (HostRole::Depot, &at.depot)];
     require_free(listening.iter().filter(|(role, _)| roles.contains(role)).map(|(_, (listen, _))| listen))?;
@@ -92,7 +106,8 @@ pub fn join_with(
 
     let what = || format!("can't set up the host in {}", path.display());
     let home = Home::create(&path).attempt(what)?;
-    let enrolment = Enrolment { client, request, invitation: &invitation, at: &at, endpoints: &endpoints };
+    let enrolment =
+        Enrolment { client, request, delete_after_s, invitation: &invitation, at: &at, endpoints: &endpoints };
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.attempt(|| "failed to start the async runtime")?;
     // The depot comes before the member: its store is the likeliest thing to fail.
@@ -164,7 +179,8 @@ fn existing_roles(path: &Path, invitation: &Invitation) -> Result<BTreeSet<HostR
 }
 
 /// Refuses the directory of a room, and options for roles that the token lacks.
-fn check(client: &Client, path: &Path, request: &JoinRequest<'_>, roles: &BTreeSet<HostRole>) -> Result<(), Failure> {
+fn check(client: &Client, path: &Path, options: JoinOptions<'_>, roles: &BTreeSet<HostRole>) -> Result<(), Failure> {
+    let JoinOptions { request, delete_after_s, .. } = options;
     if HostLayout::of(&client.location).is_room() {
         let failure = Failure::new(Code::RoomExists, format!("a room already exists in {}", path.display()));
         return Err(failure.advise("Give a new directory with --room DIR."));
@@ -177,6 +193,7 @@ fn check(client: &Client, path: &Path, request: &JoinRequest<'_>, roles: &BTreeS
         (depot_advertise.is_some(), "--depot-advertise", HostRole::Depot),
         (request.capacity.is_some(), "--capacity", HostRole::Depot),
         (request.store.is_some(), "--store", HostRole::Depot),
+        (delete_after_s.is_some(), "--delete-after", HostRole::Depot),
     ] {
         if is_given && !roles.contains(&role) {
             let what = format!("{option} applies to the role {}, which the token does not have", role.word());
@@ -204,6 +221,7 @@ fn own_address(endpoints: &[String]) -> Result<IpAddr, Failure> {
 struct Enrolment<'a> {
     client: &'a Client,
     request: &'a JoinRequest<'a>,
+    delete_after_s: Option<u32>,
     invitation: &'a Invitation,
     at: &'a Addresses,
     /// The members, including this host's.
@@ -230,6 +248,7 @@ impl Enrolment<'_> {
                     self.request.capacity.or(self.request.store.map(|_| STORE_CAPACITY)).map_or_else(free, Ok)?;
                 let mut settings = depot::Settings::new(name, self.at.depot.clone(), capacity, self.endpoints.to_vec());
                 (settings.store, settings.fips) = (self.request.store.map(str::to_owned), is_fips);
+                settings.delete_after_s = self.delete_after_s;
                 depot::enrol(path, token, settings, machine).await.attempt(what)
             }
             HostRole::Agent => {

@@ -39,6 +39,9 @@ pub fn capacity_limit(capacity_bytes: u64) -> Option<u64> {
 pub(crate) struct FurtherStore {
     /// Its URL, or its absolute path.
     pub(crate) location: String,
+    /// Its deletion delay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) delete_after_s: Option<u32>,
     #[serde(flatten)]
     pub(crate) place: DepotPlace,
 }
@@ -57,6 +60,12 @@ impl FurtherStore {
     /// The directory of its depot daemon.
     pub(crate) fn home(&self, root: &Path) -> PathBuf {
         root.join(paths::STORES).join(&self.place.name)
+    }
+
+    /// Its deletion delay. Once it is enrolled, that of its `config.toml` applies.
+    pub(crate) fn deletion_delay(&self, root: &Path) -> Option<u32> {
+        let settings = Home::open(&self.home(root)).and_then(|it| it.settings::<strongroom_depot::daemon::Settings>());
+        settings.ok().flatten().map_or(self.delete_after_s, |it| it.delete_after_s)
     }
 
     /// Whether `up` has enrolled it.

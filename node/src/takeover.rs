@@ -181,7 +181,7 @@ fn queue_backup(client: &Client, source: &str) -> Result<(), Failure> {
     }
 }
 
-fn has_passphrase(client: &Client, key: &Path) -> bool {
+pub(crate) fn has_passphrase(client: &Client, key: &Path) -> bool {
     let refuse = || Err(Failure::new(Code::WrongKey, "it has a passphrase"));
     secret::provider_url(key).is_none() && client.clone().without_open_keys().open_key_with(key, "", refuse).is_err()
 }
@@ -369,5 +369,9 @@ fn add_local_copy(room: &Room) -> Result<(), Failure> {
     let own = Settings { depot_place: None, ..settings.clone() }.own_depot();
     let name = if own.name == settings.depot_name() { format!("{}-2", own.name) } else { own.name.clone() };
     let location = room.root().join(paths::DEPOT).display().to_string();
-    crate::stores::add::create(room.root(), settings, &FurtherStore { location, place: DepotPlace { name, ..own } })
+    crate::stores::add::create(
+        room.root(),
+        settings,
+        &FurtherStore { location, delete_after_s: None, place: DepotPlace { name, ..own } },
+    )
 }

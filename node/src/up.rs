@@ -50,6 +50,7 @@ pub fn run_with(
     start_service: impl FnOnce() -> Result<(), Failure>,
     is_busy: impl Fn() -> bool + Send + Sync + 'static,
 ) -> Result<(), Failure> {
+    strongroom_connector::sandbox::remove_abandoned(&std::env::temp_dir());
     prepare_process()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.attempt(|| "failed to start the async runtime")?;

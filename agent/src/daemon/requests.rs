@@ -127,8 +127,11 @@ fn answer_at_once(agent: &AgentState, request: &JobRequest) -> Option<Result<Rep
             Some(Report::new(&(), &(), 0))
         }
         JobKind::Unsent => {
-            let waiting = waiting_snapshots(agent.folder().disk().as_ref(), source_of(request)?);
-            Some(waiting.map_err(|error| Failed::of(error.code(), &error)).and_then(|ids| Report::new(&ids, &(), 0)))
+            let (disk, source) = (agent.folder().disk().as_ref(), source_of(request)?);
+            // Each journal segment that a depot may lack counts as a warning.
+            let segments = crate::spool::unconfirmed_segments(disk, source).unwrap_or_default();
+            let waiting = waiting_snapshots(disk, source).map_err(|error| Failed::of(error.code(), &error));
+            Some(waiting.and_then(|ids| Report::new(&ids, &(), segments)))
         }
         _ => None,
     }

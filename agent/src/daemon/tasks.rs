@@ -1,14 +1,16 @@
-//! Switches sources to new key epochs, deletes the files of erased sources, and confirms both to the coordinator.
+//! Switches sources to new key epochs, deletes the files of erased sources and the records of sources that have moved
+//! away, and confirms each to the coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_core::id::SourceId;
+use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::seal::Keyring;
 use strongroom_host::chain_of;
 use strongroom_model::agent_tasks::{AgentTasks, LocalSources};
+use strongroom_model::former_agents::{AgentOrders, AgentReport};
 use strongroom_platform::clock::pause;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -16,6 +18,7 @@ use tokio::task::spawn_blocking;
 use super::agent_state::AgentState;
 use crate::folder::FolderError;
 use crate::group::sync_sources;
+use crate::spool;
 
 /// How often the agent asks the coordinator for pending tasks (key switches and erasures). The leader also triggers
 /// such a sync whenever an operator views the pending tasks.
@@ -53,14 +56,25 @@ pub(super) async fn sync(agent: &Arc<AgentState>, only: Option<SourceId>) -> boo
 }
 
 async fn try_sync(agent: &Arc<AgentState>, only: Option<SourceId>) -> Result<bool, TaskError> {
-    let (mut erased, mut previous) = (BTreeSet::new(), AgentTasks::default());
+    let (mut erased, mut discarded, mut previous) = (BTreeSet::new(), BTreeSet::new(), AgentOrders::default());
     loop {
         let own = Arc::clone(agent);
-        let local = spawn_blocking(move || local_sources(&own, only)).await??;
-        let tasks = sync_sources(agent.members(), &LocalSources { erased: erased.clone(), ..local }).await?;
-        let is_done = tasks == AgentTasks::default();
-        if is_done || tasks == previous {
+        let mut report = spawn_blocking(move || report(&own, only)).await??;
+        (report.local.erased, report.discarded) = (erased.clone(), discarded.clone());
+        let orders = sync_sources(agent.members(), &report).await?;
+        let is_done = orders == AgentOrders::default();
+        if is_done || orders == previous {
             return Ok(is_done);
+        }
+        previous = orders.clone();
+        let AgentOrders { tasks, discard: moved } = orders;
+        for source in moved {
+            match discard(agent, source, report.waiting.get(&source).map_or(&[], Vec::as_slice)).await {
+                Ok(is_discarded) => discarded.extend(is_discarded.then_some(source)),
+                Err(error) => {
+                    tracing::error!(%source, error = chain_of(error.as_ref()), "failed to delete the cache of a source that has moved");
+                }
+            }
         }
         for source in &tasks.erase {
             match erase(agent, *source).await {
@@ -71,9 +85,37 @@ async fn try_sync(agent: &Arc<AgentState>, only: Option<SourceId>) -> Result<boo
             }
         }
         let own = Arc::clone(agent);
-        previous = tasks.clone();
         spawn_blocking(move || switch(&own, &tasks)).await?;
     }
+}
+
+fn report(agent: &AgentState, only: Option<SourceId>) -> Result<AgentReport, FolderError> {
+    let local = local_sources(agent, only)?;
+    // A spool that can't be read is listed again before anything is deleted.
+    let waiting =
+        |source: &SourceId| Some((*source, spool::waiting_snapshots(agent.folder().disk().as_ref(), *source).ok()?));
+    let waiting = local.epochs.keys().filter_map(waiting).filter(|(_, it)| !it.is_empty()).collect();
+    Ok(AgentReport { local, waiting, discarded: BTreeSet::new() })
+}
+
+/// Deletes the cache and the spool of a source that has moved away, unless they have something that the depots lack.
+/// `stored` has the snapshots that the coordinator knows to be in depots.
+async fn discard(agent: &Arc<AgentState>, source: SourceId, stored: &[SnapshotId]) -> Result<bool, TaskError> {
+    super::continuous::refresh(agent, source).await;
+    let Some(_source_lock) = agent.try_source_lock(source) else { return Ok(false) };
+    let disk = Arc::clone(agent.folder().disk());
+    if agent.followers().is_following(source)
+        || spool::waiting_snapshots(disk.as_ref(), source)?.iter().any(|it| !stored.contains(it))
+        || spool::unconfirmed_segments(disk.as_ref(), source)? > 0
+    {
+        return Ok(false);
+    }
+    agent.release(source).await;
+    let folder = agent.folder().clone();
+    spawn_blocking(move || Ok::<_, TaskError>(spool::discard(&disk, source).map(|()| folder.remove_cache(source))??))
+        .await??;
+    tracing::info!(%source, "deleted the cache of a source that has moved to another agent");
+    Ok(true)
 }
 
 fn local_sources(agent: &AgentState, only: Option<SourceId>) -> Result<LocalSources, FolderError> {

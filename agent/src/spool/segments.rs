@@ -27,6 +27,21 @@ use super::{SPOOL, SourceSpool, Spool, SpoolError, State, failed};
 
 pub(super) const JOURNAL: &str = "journal";
 
+/// The file in the journal's directory that names the segment up to which all depots have signed for everything.
+const CONFIRMED: &str = "confirmed";
+
+/// Counts the spooled segments that not all depots are known to have, without opening the spool.
+pub fn unconfirmed_segments(disk: &dyn Disk, source: SourceId) -> Result<usize, DiskError> {
+    let directory = directory(source);
+    if !disk.exists(&directory)? {
+        return Ok(0);
+    }
+    let saved = disk.read_if_there(&format!("{directory}/{CONFIRMED}"), 1_024)?.unwrap_or_default();
+    let confirmed = SegmentName::parse(&String::from_utf8_lossy(&saved));
+    let files = disk.list(&directory)?.into_iter().filter(|it| it.len > 0);
+    Ok(files.filter(|it| SegmentName::parse(&it.name) > confirmed).count())
+}
+
 fn directory(source: SourceId) -> String {
     format!("{SPOOL}/{source}/{JOURNAL}")
 }
@@ -61,6 +76,8 @@ pub(super) struct SpooledJournal {
     segments: BTreeMap<SegmentName, Spooled>,
     /// A segment up to which all destination depots have signed for everything.
     confirmed: Option<SegmentName>,
+    /// The value of `confirmed` that was last saved.
+    saved: Option<SegmentName>,
     caught_up: Option<MonotonicTime>,
     /// The destination depots, each with the error of its latest upload if that upload failed.
     depots: BTreeMap<DepotId, Option<(Code, String)>>,
@@ -287,7 +304,16 @@ impl SegmentSpool {
 
     /// How much of the journal the depots have confirmed.
     pub fn progress(&self) -> ShippingProgress {
-        self.with(SpooledJournal::progress)
+        let (progress, unsaved) = self.with(|journal| {
+            let progress = journal.progress();
+            (progress, journal.confirmed.filter(|it| journal.saved.replace(*it) != Some(*it)))
+        });
+        if let Some(name) = unsaved {
+            // If this fails, a former agent reports these segments instead of deleting them.
+            let path = format!("{}/{CONFIRMED}", directory(self.source));
+            drop(durable_replace(&self.spool.disk, &path, name.file_name().as_bytes()));
+        }
+        progress
     }
 
     /// Subscribes to notifications of new segments.

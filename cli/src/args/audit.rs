@@ -46,7 +46,8 @@ pub(crate) struct AuditVerify {
     /// Trusted public key, as NAME+ID+BASE64; each coordinator member has its own; may be repeated
     #[arg(long, value_name = "KEY", required = true, env = "STRONGROOM_AUDIT_KEY", value_delimiter = ',')]
     pub(crate) key: Vec<String>,
-    /// Checkpoint saved earlier; the log must be consistent with it
+    /// Checkpoint saved earlier, or a file of syslog messages or notifications; the log must be consistent with all their
+    /// checkpoints
     #[arg(long, value_name = "FILE", env = "STRONGROOM_AUDIT_EARLIER")]
     pub(crate) earlier: Option<PathBuf>,
 }

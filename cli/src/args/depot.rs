@@ -29,6 +29,8 @@ pub(crate) enum DepotVerb {
     Activate(DepotChange),
     /// Scrub a depot on this host now: read all its data and repair corruption from other depots
     Scrub(DepotScrub),
+    /// List or withdraw the deletions that a depot on this host is delaying
+    Deletions(DepotDeletions),
 }
 
 /// `depot add`.
@@ -42,6 +44,10 @@ pub(crate) struct DepotAdd {
     /// Jurisdiction in which the store is: an ISO 3166 country code, EU or EEA [default: the room's]
     #[arg(long, value_name = "CC")]
     pub(crate) jurisdiction: Option<String>,
+    /// Keep every file for this long after any order to delete or replace it, such as 7d; nothing on the network can
+    /// shorten that
+    #[arg(long, value_name = "DURATION", value_parser = super::parse::deletion_delay, env = "STRONGROOM_DELETE_AFTER")]
+    pub(crate) delete_after: Option<u32>,
     /// Raise the sources' copies without asking, so that each gets one in this store
     #[arg(long, short, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
@@ -59,6 +65,23 @@ pub(crate) struct DepotScrub {
     /// Show progress and findings without starting a scrub
     #[arg(long, env = "STRONGROOM_STATUS")]
     pub(crate) status: bool,
+}
+
+/// `depot deletions`.
+#[derive(Debug, Args)]
+pub(crate) struct DepotDeletions {
+    /// Directory of the depot or of its host; for a further store, ROOM/stores/NAME
+    #[arg(value_name = "DIR", env = "STRONGROOM_DEPOT")]
+    pub(crate) folder: PathBuf,
+    /// Keep everything: delete nothing until --resume
+    #[arg(long, conflicts_with = "resume")]
+    pub(crate) withdraw: bool,
+    /// Obey the cluster's orders again, after the delay
+    #[arg(long)]
+    pub(crate) resume: bool,
+    /// Show the plan without changing anything
+    #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
+    pub(crate) plan: bool,
 }
 
 /// `depot drain`, `mark-lost`, `rm` and `activate`.

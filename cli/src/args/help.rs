@@ -147,6 +147,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("depot mark-lost", "vault-1 --plan"),
     ("depot rm", "vault-1 --plan"),
     ("depot activate", "vault-1"),
+    ("depot deletions", "/var/lib/strongroom-depot --withdraw"),
     ("depot scrub", "/var/lib/strongroom-depot"),
     ("operator add", "bob --role auditor"),
     ("operator ls", ""),

@@ -155,4 +155,8 @@ pub(crate) struct Join {
     /// Keep the depot's data in an object store: an s3:, gs: or az: URL with bucket and prefix
     #[arg(long, value_name = "URL", env = "STRONGROOM_STORE", hide_env_values = true)]
     pub(crate) store: Option<String>,
+    /// Keep every file for this long after any order to delete or replace it, such as 7d; nothing on the network can
+    /// shorten that
+    #[arg(long, value_name = "DURATION", value_parser = super::parse::deletion_delay, env = "STRONGROOM_DELETE_AFTER")]
+    pub(crate) delete_after: Option<u32>,
 }

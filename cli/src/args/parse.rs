@@ -34,6 +34,12 @@ pub(crate) fn parse() -> Result<Arguments, clap::Error> {
     Ok(arguments)
 }
 
+/// Parses the value of `--delete-after` into seconds. A bare number is refused, because seconds would protect nothing.
+pub(super) fn deletion_delay(text: &str) -> Result<u32, String> {
+    let seconds = strongroom_core::time::parse_seconds(text).and_then(|it| u32::try_from(it).ok());
+    seconds.filter(|it| *it > 0).ok_or_else(|| "give a duration with its unit, such as 7d or 36h".to_owned())
+}
+
 /// Renders a page of help again with the layout that was requested. Other errors stay as they are.
 fn with_help_layout(error: clap::Error) -> clap::Error {
     let has_word = |word: &str| std::env::args_os().any(|argument| argument == word);

@@ -1,6 +1,7 @@
 //! `depot …`: depots as this program runs them, and what a group thinks of them. `strongroom-depot` does the first alone.
 
 mod add;
+pub(crate) mod deletions;
 pub(crate) mod scrub;
 
 use serde::Serialize;
@@ -59,6 +60,7 @@ pub(super) fn run(verb: &DepotVerb, app: &App) -> Result<Exit, Failure> {
     match verb {
         DepotVerb::Daemon(verb) => run_daemon(verb, app),
         DepotVerb::Scrub(options) => scrub::run(options, app),
+        DepotVerb::Deletions(options) => deletions::run(options, app),
         DepotVerb::Add(options) => add::run(options, app),
         DepotVerb::Ls(cluster) => ls(cluster, app),
         DepotVerb::Drain(change) => {

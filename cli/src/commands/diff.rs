@@ -43,6 +43,13 @@ pub(super) fn run(options: &Diff, app: &App) -> Result<Exit, Failure> {
         }
     }
     show(&app.output, &differences, *show_secrets);
+    if app.output.is_json() && !show_secrets {
+        let records = differences.records.iter_mut().flatten().flat_map(|record| {
+            let mut key = record.key.as_mut();
+            record.before.iter_mut().chain(&mut record.after).map(move |fields| (key.take(), fields))
+        });
+        secret_columns::conceal(&app.reading(stored), records);
+    }
     app.output.document(Schema::Diff, &differences);
     Ok(Exit::Done)
 }

@@ -40,7 +40,7 @@ pub(super) fn run(options: &SourceErase, app: &App) -> Result<Exit, Failure> {
         output.table(&table);
     }
     if erasure.depots.iter().any(|it| it.locked_until.is_some()) {
-        output.say("A locked copy is under Object Lock, or soft-deleted on Azure or Google Cloud Storage.");
+        output.say("A locked copy is in a depot with a deletion delay, under Object Lock, or soft-deleted on Azure or Google Cloud Storage.");
     }
     if erasure.done {
         output.result(format!("{} is erased in every depot.", erasure.source));

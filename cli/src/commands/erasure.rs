@@ -36,7 +36,9 @@ fn summary(records: &[String]) -> String {
 fn warn(app: &App, source: &str, holds: u64, pending_depots: &[String]) {
     if holds > 0 {
         let holds = text::plural(holds, "legal hold", "legal holds");
-        app.warn(format!("{source} is under {holds}: the held snapshots are read without erasures"));
+        app.warn(format!(
+            "{source} is under {holds}: the held snapshots keep the data, and are still read with the erasures"
+        ));
     }
     if !pending_depots.is_empty() {
         let depots = pending_depots.join(", ");

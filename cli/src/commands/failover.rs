@@ -207,7 +207,11 @@ fn set(options: &FailoverSet, app: &App) -> Result<Exit, Failure> {
 fn discard(options: &FailoverDiscard, app: &App) -> Result<Exit, Failure> {
     let app = app.at(&options.asked.cluster).with_agent(&options.keeper);
     let mut discard = Discard::plan(&app, &options.name)?;
-    let unsent = text::plural(discard.unsent.len() as u64, "snapshot", "snapshots");
+    let mut unsent = text::plural(discard.unsent.len() as u64, "snapshot", "snapshots");
+    if discard.unsent_segments > 0 {
+        let segments = text::plural(discard.unsent_segments as u64, "journal segment", "journal segments");
+        unsent = format!("{unsent} and the transactions of {segments}");
+    }
     app.output
         .say(format!("Delete this host's spool and cache of {}, with {unsent} that no depot has.", discard.source));
     if !options.asked.plan {

@@ -17,13 +17,20 @@ use crate::render::{Output, text};
 pub(super) fn run(options: &Find, app: &App) -> Result<Exit, Failure> {
     let Find { snapshot, records, history, cold, show_secrets, stored, point } = options;
     let snapshot = &point.for_reading(&app.reading(stored), snapshot)?;
-    let answer = find(&app.reading(stored), &FindRequest { snapshot, records, history: *history, cold: *cold })?;
+    let mut answer = find(&app.reading(stored), &FindRequest { snapshot, records, history: *history, cold: *cold })?;
     super::point::note(&app.output, answer.point.as_ref());
     if *show_secrets {
         let records = answer.records.iter().map(|it| format!("{}:{}", it.class, it.key)).collect();
         secret_columns::reveal(&app.reading(stored), snapshot, records)?;
     }
     show(&app.output, &answer, *show_secrets);
+    if app.output.is_json() && !show_secrets {
+        let records = answer.records.iter_mut().flat_map(|record| {
+            let versions = record.history.iter_mut().flatten().filter_map(|it| it.fields.as_mut());
+            record.fields.iter_mut().chain(versions).map(|fields| (None, fields))
+        });
+        secret_columns::conceal(&app.reading(stored), records);
+    }
     app.output.document(Schema::Find, &answer);
     let missing =
         answer.records.iter().find(|record| !record.found && record.history.as_ref().is_none_or(Vec::is_empty));

@@ -59,7 +59,10 @@ fn notes(source: &SourceGarbage) -> impl Iterator<Item = String> {
     let notes = [
         source.paused.as_ref().map(|why| format!("deletion is paused: {why}")),
         source.postponed.then(|| "some packs stay while a snapshot is being read".to_owned()),
-        source.locked_until.as_ref().map(|time| format!("Object Lock keeps some packs until {}", day(time))),
+        source
+            .locked_until
+            .as_ref()
+            .map(|time| format!("a deletion delay or Object Lock keeps some packs until {}", day(time))),
         source.oldest_data.as_ref().map(|time| {
             format!(
                 "the depots hold its records since {}; one that is deleted today can be recovered {until}",

@@ -73,17 +73,21 @@ pub(super) fn token(options: &Token, app: &App) -> Result<Exit, Failure> {
 
 /// Enrols this host.
 pub(super) fn join(options: &Join, app: &App) -> Result<Exit, Failure> {
-    let Join { token, addresses, endpoint, name, capacity, store } = options;
+    let Join { token, addresses, endpoint, name, capacity, store, delete_after } = options;
     let context = join::TokenContext { endpoints: endpoint, name: name.as_deref() };
     let is_new = app.installation().defaults.directory.is_none();
     let request = JoinRequest { token, listen: addresses.into(), capacity: *capacity, store: store.as_deref() };
-    let (output, host) = (&app.output, join::join_with(app, &request, context)?);
+    let options = join::JoinOptions { request: &request, context, delete_after_s: *delete_after };
+    let (output, host) = (&app.output, join::join_cluster(app, options)?);
     let site = if host.site.is_empty() { String::new() } else { format!(", at site {}", host.site) };
     output.result(format!("Joined as {}{site}: {}.", host.name, words(&host.roles)));
     for (role, address) in [("coordinator", &host.coordinator_address), ("depot", &host.depot_address)] {
         if let Some(address) = address {
             output.say(format!("  Other hosts must reach its {role} at {address}."));
         }
+    }
+    if let Some(seconds) = delete_after {
+        output.say(format!("  Its depot waits {} before it deletes anything.", text::interval((*seconds).into())));
     }
     let room = if app.location.is_room_explicit {
         format!(" --room {}", text::quoted(&host.directory))

@@ -19,7 +19,7 @@ const FIELDS_SHOWN: usize = 6;
 pub(super) fn run(options: &Ls, app: &App) -> Result<Exit, Failure> {
     let app = &app.reading(&options.stored);
     let snapshot = &app.snapshot(&options.snapshot);
-    let listing = list::contents(app, snapshot, options.class.as_deref(), options.limit)?;
+    let mut listing = list::contents(app, snapshot, options.class.as_deref(), options.limit)?;
     if let Some(classes) = &listing.classes {
         let mut table = Table::new(&["class", "#records"]);
         for class in classes {
@@ -36,6 +36,9 @@ pub(super) fn run(options: &Ls, app: &App) -> Result<Exit, Failure> {
     }
     if listing.truncated {
         app.output.note(format!("Only the first {} are shown; --limit 0 shows all.", options.limit));
+    }
+    if app.output.is_json() && !options.show_secrets {
+        secret_columns::conceal(app, listing.records.iter_mut().flatten().map(|it| (it.key.as_mut(), &mut it.fields)));
     }
     app.output.document(Schema::Listing, &listing);
     Ok(Exit::Done)

@@ -2,7 +2,7 @@
 
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
-use strongroom_operations::govern::residency::placement::{self, PlacementReport};
+use strongroom_operations::govern::residency::placement::{self, PlacementReport, PlacementWithAgents};
 use strongroom_residency::history::{PlacementAt, StoredCopy};
 
 use crate::app::App;
@@ -31,7 +31,20 @@ pub(super) fn run(options: &Placement, app: &App) -> Result<Exit, Failure> {
             text::quoted(file)
         ));
     }
-    output.document(Schema::Placement, &report);
+    let document = PlacementWithAgents::new(app, report, options.at.is_none())?;
+    for it in &document.former_agents {
+        let forbidden = if it.forbidden { ", which the policy forbids" } else { "" };
+        let state = if it.removed {
+            "It was removed, so delete its directory by hand"
+        } else {
+            "It has not confirmed the deletion"
+        };
+        output.result(format!(
+            "The former agent {} in {}{forbidden} may have a copy in its cache. {state}.",
+            it.agent, it.jurisdiction
+        ));
+    }
+    output.document(Schema::Placement, &document);
     Ok(Exit::Done)
 }
 

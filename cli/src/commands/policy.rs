@@ -187,6 +187,9 @@ fn guards(options: &PolicyGuards, app: &App) -> Result<(), Failure> {
     let verb = if options.state.is_some() && !setting.done { "would be" } else { "are" };
     let (state, effect) = if setting.enabled { ("on", "are refused") } else { ("off", "only cause a warning") };
     app.output.result(format!("Guards {verb} {state}: risky operations that earlier releases accepted {effect}."));
+    if setting.enabled && !setting.newest {
+        app.output.warn("the guards that this release adds only warn. To get them, upgrade all hosts and run: strongroom policy guards on");
+    }
     app.output.document(Schema::PolicyGuards, &setting);
     Ok(())
 }

@@ -151,7 +151,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::Notify, "Where a host sends notifications", &[document::<strongroom_notify::NotifyDocument>]),
     (Schema::Operator, "A change of an operator", &[document::<commands::operator::OperatorDocument<'_>>]),
     (Schema::Operators, "The operators of a cluster", &[document::<commands::operator::OperatorsDocument>]),
-    (Schema::Placement, "Where a source is or was stored", &[document::<placement::PlacementReport>]),
+    (Schema::Placement, "Where a source is or was stored", &[document::<placement::PlacementWithAgents>]),
     (
         Schema::Policy,
         "The residency rules of a source, and their result for each depot",
@@ -224,6 +224,11 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         Schema::Schedules,
         "The backup policies of all sources",
         &[document::<commands::schedule::show::SchedulesDocument>],
+    ),
+    (
+        Schema::DepotDeletions,
+        "The deletions that a depot is delaying",
+        &[document::<commands::depot::deletions::DeletionsDocument>],
     ),
     (Schema::Scrub, "The progress of a depot's scrub", &[document::<commands::depot::scrub::ScrubDocument>]),
     (Schema::Scenario, "An installation as a scenario", &[document::<simulate::export::ScenarioDocument>]),

@@ -89,6 +89,8 @@ pub(crate) enum Schema {
     Depot,
     /// A store that was added.
     DepotAddition,
+    /// The deletions that a depot is delaying.
+    DepotDeletions,
     /// A room that has taken over.
     Takeover,
     /// How far a depot has read everything again.
@@ -269,6 +271,7 @@ impl Schema {
             Self::Site => "strongroom.site",
             Self::Depots => "strongroom.depots",
             Self::Depot => "strongroom.depot",
+            Self::DepotDeletions => "strongroom.depot-deletions",
             Self::DepotAddition => "strongroom.depot-addition",
             Self::Takeover => "strongroom.takeover",
             Self::Scrub => "strongroom.scrub",

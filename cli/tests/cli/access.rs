@@ -17,7 +17,7 @@ fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
-fn run(place: &Place, line: &str) -> Ran {
+pub(crate) fn run(place: &Place, line: &str) -> Ran {
     place.run(&words(line))
 }
 
@@ -31,7 +31,7 @@ fn audit_log(place: &Place) -> String {
 }
 
 /// A room that is `up`, with two sources and these operators: a name and the options of `operator add`.
-fn staffed(operators: &[(&str, &str)]) -> (Place, Running) {
+pub(crate) fn staffed(operators: &[(&str, &str)]) -> (Place, Running) {
     let place = Place::empty();
     run(&place, "init --site berlin --jurisdiction DE").done();
     for source in ["cmdb", "hr"] {
@@ -56,7 +56,7 @@ pub(crate) fn requested(place: &Place, line: &str) -> String {
 }
 
 /// Has `bob` approve a command, and runs it. Returns what he was shown.
-fn approved(place: &Place, line: &str) -> String {
+pub(crate) fn approved(place: &Place, line: &str) -> String {
     let shown = by(place, "bob", &format!("approve {} --yes", requested(place, line))).done().out;
     run(place, line).done();
     shown

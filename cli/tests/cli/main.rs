@@ -11,6 +11,7 @@ mod cluster;
 mod concurrency;
 mod console;
 mod continuous;
+mod controls;
 mod coordinator;
 mod crashes;
 mod demo;

@@ -99,6 +99,37 @@ fn record(columns: &[(&str, &str)]) -> Document {
     columns.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect()
 }
 
+fn links_column(kind: Kind) -> &'static str {
+    if kind == Kind::Term { "glossary_ids" } else { "nav_link_folder_ids" }
+}
+
+/// Sets a link to another object and removes it, as a restore may have to. Alation's own SDK never sends the removal.
+fn clear_link(
+    catalog: &Catalog,
+    kind: Kind,
+    found: Document,
+    column: &str,
+    linked: Kind,
+) -> Result<Outcome, SourceError> {
+    let others = if catalog.access(linked)? == Access::Readable {
+        sample(catalog, linked, list_request(linked))?
+    } else {
+        Vec::new()
+    };
+    let Some(id) = others.last().map(|it| field(it, "id")) else {
+        return Ok(Outcome::NotRun("there is nothing to link to"));
+    };
+    let mut with_link = found.clone();
+    with_link.insert(column.to_owned(), if column.ends_with("_ids") { format!("[{id}]") } else { id.to_owned() });
+    if !takes_effect(catalog, kind, &Write::Update { wanted: with_link.clone(), found: found.clone() })
+        .unwrap_or_default()
+    {
+        return Ok(Outcome::NotRun("the server does not accept this link for the test object"));
+    }
+    let is_cleared = takes_effect(catalog, kind, &Write::Update { wanted: found, found: with_link })?;
+    Ok(Outcome::require(is_cleared, "the link stayed, so a restore can't remove it"))
+}
+
 pub(crate) fn writes(endpoint: &Endpoint, marker: &str, checks: &mut Checks) -> Result<(), SourceError> {
     let catalog = Catalog::connect(endpoint, Side::Target)?;
     let (mut kind, mut page) =
@@ -127,6 +158,14 @@ pub(crate) fn writes(endpoint: &Endpoint, marker: &str, checks: &mut Checks) -> 
             Ok(Outcome::require(is_cleared, "the text stayed, so a restore can't remove a description"))
         })
     });
+    for (name, title, column, linked) in [
+        ("alation.clear_template", "A null clears a template", "template_id", Kind::Template),
+        ("alation.clear_list", "An empty list clears the linked folders", links_column(kind), Kind::Folder),
+    ] {
+        checks.run(name, title, || {
+            with_object(&catalog, kind, &page, |found| clear_link(&catalog, kind, found, column, linked))
+        });
+    }
     checks.run("alation.clear_value", "A field value can be set and removed", || {
         with_object(&catalog, kind, &page, |found| steward(&catalog, field(&found, "id")))
     });

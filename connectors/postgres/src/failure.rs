@@ -119,7 +119,9 @@ fn next_step(side: Side, db: &DbError) -> Option<&'static str> {
 
 fn sentence(side: Side, db: &DbError) -> String {
     let mut text = format!("{} (SQLSTATE {})", db.message(), db.code().code());
-    if let Some(detail) = db.detail().filter(|_| matches!(side, Side::Target | Side::Live)) {
+    // These two details quote the whole row, with its secrets.
+    let quotes_row = [SqlState::CHECK_VIOLATION, SqlState::NOT_NULL_VIOLATION].contains(db.code());
+    if let Some(detail) = db.detail().filter(|_| matches!(side, Side::Target | Side::Live) && !quotes_row) {
         text.push_str(". ");
         text.push_str(detail);
     }

@@ -191,7 +191,8 @@ pub(super) fn finish(console: &Console, provider: &Oidc, request: &Request) -> R
 }
 
 fn is_true(claims: &[Value], name: &str) -> bool {
-    claims.iter().any(|it| it.get(name) == Some(&Value::Bool(true)))
+    // Entra ID sends some as text.
+    claims.iter().filter_map(|it| it.get(name)).any(|it| *it == true || *it == "1" || *it == "true")
 }
 
 /// Entra ID names the tenant and the person's object in every ID token with the scope `profile`.

@@ -110,9 +110,25 @@ fn plan_address(context: &Context<'_>, form: &JobForm) -> Option<String> {
     Some(link(&form.path, kept.chain([("ticks", ticks.as_str()), ("plan", "1")])))
 }
 
+/// Whether a job's result may show a record that was erased after the job had read it.
+pub(super) fn is_outdated(context: &Context<'_>, job: &Job) -> bool {
+    let has_result = locked(&job.ended).is_some() && !job.is_waiting();
+    has_result
+        && strongroom_operations::govern::erasure::has_changed_since(
+            &context.console.client,
+            &job.form.source,
+            job.form.started,
+        )
+}
+
+/// What is shown in place of such a result.
+pub(super) fn withheld() -> Markup {
+    html! { div.notice { "The details are no longer shown, because they may include a record that was erased since." } }
+}
+
 pub(crate) fn show(context: &Context<'_>, id: &str) -> Result<Response, Failure> {
     let job = own(context, id)?;
-    let decided = decision(context, &job);
+    let (decided, is_outdated) = (decision(context, &job), is_outdated(context, &job));
     let (JobForm { title, source, operator, started, .. }, ended) = (&job.form, locked(&job.ended));
     // That address outlasts the job.
     if let Some(Ok(Outcome { restore: Some(restore), .. })) = &*ended {
@@ -122,8 +138,9 @@ pub(crate) fn show(context: &Context<'_>, id: &str) -> Result<Response, Failure>
         p.crumbs { a href="/" { "Overview" } " / " a href={ "/sources/" (source) } { (source) } }
         h1 { (title) " " (decided.as_ref().map_or_else(|| state_badge(ended.as_ref()), Decision::badge)) }
         p.lead { "Started by " (operator) " at " (text::time(*started)) "." }
-        (warnings(&job.monitor.warnings()))
+        @if !is_outdated { (warnings(&job.monitor.warnings())) }
         @match &*ended {
+            Some(_) if is_outdated => (withheld()),
             None => section.card role="status" {
                 (progress(&job.monitor))
                 p.hint { "This page reloads by itself. The work goes on if you leave it, and is listed under Restores." }

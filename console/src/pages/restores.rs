@@ -197,7 +197,7 @@ pub(crate) fn show(context: &Context<'_>, id: &str) -> Result<Response, Failure>
         p.crumbs { a href="/restores" { "Restores" } " / " a href={ "/sources/" (it.source) } { (it.source) } }
         h1 { (it.title()) " " (it.badges()) }
         p.lead { "By " (it.operator) " at " (text::time(it.time)) @if let Some(approver) = approver { ", approved by " (approver) } ". " code { (text::short(it.id)) } }
-        @if let Some(own) = it.job.as_ref().filter(|_| may_review || it.is_own(context)) {
+        @if let Some(own) = it.job.as_ref().filter(|own| (may_review || it.is_own(context)) && !job::is_outdated(context, own)) {
             @if shows_notes { (warnings(&own.monitor.warnings())) }
             @else if !own.monitor.warnings().is_empty() { div.notice.warn {
                 "This restore has warnings, which may name records that your role can't read. Ask " (it.operator) " about them."

@@ -183,8 +183,8 @@ pub fn write_copy(
 ) -> Result<Header, BackupError> {
     let unreadable = |error: StoreError| BackupError::Io(io::Error::other(error));
     let store = Arc::new(Store::open(disk, path).map_err(unreadable)?);
-    let machine =
-        Machine::open(Arc::clone(&store) as Arc<dyn Base>).map_err(|error| BackupError::State(Some(error)))?;
+    let opened = Machine::open(Arc::clone(&store) as Arc<dyn Base>).and_then(Machine::without_secrets);
+    let machine = opened.map_err(|error| BackupError::State(Some(error)))?;
     let header = Header {
         cluster: identity.cluster.to_string(),
         epoch: identity.epoch,
@@ -195,7 +195,7 @@ pub fn write_copy(
         notes: machine.notes_digest().map_err(|error| BackupError::State(Some(error)))?.to_string(),
         taken,
     };
-    write(out, &header, store.pages())?;
+    write(out, &header, machine.rows().pages(crate::portable::ROWS_AT_ONCE))?;
     Ok(header)
 }
 

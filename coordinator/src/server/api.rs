@@ -45,15 +45,16 @@ use strongroom_proto::operators::v1::operators_server::Operators;
 use strongroom_proto::operators::v1::{
     AskAgentReply, BackupPart, BackupRequest, ChangeMembersRequest, DenialsSeen, DocumentReply, Done, Events,
     ExecuteReply, ExecuteRequest, FindEventsReply, FindEventsRequest, GetAccessRequest, GetCheckpointReply,
-    GetCheckpointRequest, GetCountsReply, GetCountsRequest, GetJurisdictionReply, GetJurisdictionRequest,
-    GetKeyChallengeRequest, GetKeysRequest, GetOutlookReply, GetOutlookRequest, GetPendingAgentsRequest,
-    GetResidencyReply, GetResidencyRequest, GetRetentionReply, GetRetentionRequest, GetSourceReply, GetSourceRequest,
-    Jurisdiction, ListEventsReply, ListEventsRequest, ListReply, ListRequest, PreviewRequest, ProveEventReply,
-    ProveEventRequest, RunsSeen, ShareNotificationsRequest, Standing as StandingMessage, StatusReply, StatusRequest,
-    TakeLeaseReply, TakeLeaseRequest, TransferLeadershipRequest, WatchDenialsRequest, WatchEventsRequest,
-    WatchRunsRequest, ask_agent_reply, document_reply, execute_reply, execute_request, find_events_reply,
-    get_checkpoint_reply, get_counts_reply, get_jurisdiction_reply, get_outlook_reply, get_residency_reply,
-    get_retention_reply, get_source_reply, list_events_reply, list_reply, prove_event_reply, take_lease_reply,
+    GetCheckpointRequest, GetCountsReply, GetCountsRequest, GetGuardsRequest, GetJurisdictionReply,
+    GetJurisdictionRequest, GetKeyChallengeRequest, GetKeysRequest, GetOutlookReply, GetOutlookRequest,
+    GetPendingAgentsRequest, GetResidencyReply, GetResidencyRequest, GetRetentionReply, GetRetentionRequest,
+    GetSourceReply, GetSourceRequest, Jurisdiction, ListEventsReply, ListEventsRequest, ListReply, ListRequest,
+    PreviewRequest, ProveEventReply, ProveEventRequest, RunsSeen, ShareNotificationsRequest,
+    Standing as StandingMessage, StatusReply, StatusRequest, TakeLeaseReply, TakeLeaseRequest,
+    TransferLeadershipRequest, WatchDenialsRequest, WatchEventsRequest, WatchRunsRequest, ask_agent_reply,
+    document_reply, execute_reply, execute_request, find_events_reply, get_checkpoint_reply, get_counts_reply,
+    get_jurisdiction_reply, get_outlook_reply, get_residency_reply, get_retention_reply, get_source_reply,
+    list_events_reply, list_reply, prove_event_reply, take_lease_reply,
 };
 use tonic::{Request, Response, Status};
 pub(in crate::server) use watch::Follow;
@@ -183,6 +184,12 @@ impl OperatorService {
                 || matches!(request.command, Command::SetGuards(_) | Command::ChangeAccess(_) | Command::ChangeKeys(_))
             {
                 features::try_governance(&self.engine, self.members.clone(), self.foresight.liveness()).await?;
+            }
+            if let Command::SetGuards(guards) = request.command
+                && guards.is_on
+            {
+                let (links, liveness) = (self.members.clone(), self.foresight.liveness());
+                features::try_newest_guards(&self.engine, links, liveness, guards.is_initial).await?;
             }
             if lacks_longer_trash {
                 features::try_longer_trash(&self.engine, self.members.clone()).await?;
@@ -493,6 +500,11 @@ impl Operators for OperatorService {
         it: Request<GetPendingAgentsRequest>,
     ) -> Result<Response<DocumentReply>, Status> {
         Ok(document(jobs::pending(&self.engine, &self.agents, access::peer(&it)?).await))
+    }
+
+    async fn get_guards(&self, it: Request<GetGuardsRequest>) -> Result<Response<DocumentReply>, Status> {
+        let generation = |rows: &_| crate::state::cluster::guards::generation(rows).map_err(|error| unreadable(&error));
+        Ok(document(access::read(&self.engine, access::peer(&it)?, "status.show", generation).await))
     }
 
     async fn get_key_challenge(

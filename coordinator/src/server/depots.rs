@@ -12,6 +12,7 @@ mod orders;
 mod policies;
 mod reading;
 mod recovery;
+mod restrictions;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -35,6 +36,7 @@ use strongroom_proto::depots::v1::{GetConfirmedReply, GetConfirmedRequest, get_c
 use strongroom_proto::depots::v1::{
     GetOrdersReply, GetOrdersRequest, Orders, ReleaseCopiesRequest, ReportCollectionRequest, get_orders_reply,
 };
+use strongroom_proto::depots::v1::{SyncRestrictionsReply, SyncRestrictionsRequest, sync_restrictions_reply};
 use strongroom_proto::operators::v1::{BackupPart, BackupRequest};
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
@@ -448,6 +450,21 @@ impl Depots for DepotService {
     async fn restore_erasures(&self, request: Request<SourceReport>) -> Result<Response<ChangeReply>, Status> {
         let peer = peer_of(&request, Role::Depot)?;
         Ok(reply(self.import_erasures(&peer, request.get_ref()).await))
+    }
+
+    async fn sync_restrictions(
+        &self,
+        request: Request<SyncRestrictionsRequest>,
+    ) -> Result<Response<SyncRestrictionsReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(answer(self.exchange_restrictions(&peer, &request.get_ref().request).await, |result| {
+            SyncRestrictionsReply {
+                result: Some(
+                    result
+                        .map_or_else(sync_restrictions_reply::Result::Failure, sync_restrictions_reply::Result::Reply),
+                ),
+            }
+        }))
     }
 
     async fn report_inventory(&self, request: Request<SourceReport>) -> Result<Response<ChangeReply>, Status> {

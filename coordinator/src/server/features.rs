@@ -122,6 +122,25 @@ pub(super) async fn try_longer_trash(engine: &Engine, links: Option<Arc<Links>>)
     Ok(())
 }
 
+/// Enables [`FeatureLevel::CONTROLS`], so that the guards which are being turned on are the newest. The hosts of a new
+/// cluster may not have started yet, so there only one that has reported an older release prevents it.
+pub(super) async fn try_newest_guards(
+    engine: &Engine,
+    links: Option<Arc<Links>>,
+    liveness: Option<&HostLiveness>,
+    is_initial: bool,
+) -> Result<(), Failure> {
+    let levels = liveness.map(HostLiveness::levels).unwrap_or_default();
+    let is_new_and_current = look(engine, move |rows| {
+        let is_new = is_initial && query::sources(rows, None, 1)?.rows.is_empty();
+        Ok(Ok(is_new && levels.outdated_hosts(rows, FeatureLevel::SUPPORTED)?.is_empty()))
+    });
+    if is_new_and_current.await? || local_level(engine).await? >= FeatureLevel::GOVERNANCE {
+        drop(ensure_implicitly(engine, links.as_deref(), FeatureLevel::CONTROLS).await);
+    }
+    Ok(())
+}
+
 /// Whether a command would overwrite a backup policy or an operator record that reports need as evidence. This happens
 /// only at the feature levels that support reports but don't yet archive the old records.
 pub(super) async fn would_lose_evidence(engine: &Engine, command: &Command) -> Result<bool, Failure> {

@@ -12,11 +12,13 @@ use super::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
 use super::base::outcome::{Answer, ApplyResult, Refusal, ResourceKind, require};
 use super::base::rows::{Listed, Rows, Table, Unreadable};
 use super::base::tables::tables;
+use super::catalog::retention::Forgotten;
 use super::keys::{self, Endorsements};
 use super::query::{self, PAGE_ROWS_MAX};
 use super::registry::agents::{AgentState, Agents};
 use super::registry::sources::{RetiredSources, Sources};
 use super::retention::erasure;
+use super::schedule::source_move::FormerAgents;
 
 /// Maximum number of sources that one `ConfirmTask` command may list.
 const CONFIRMED_MAX: usize = 64;
@@ -49,7 +51,7 @@ pub enum CompletedTask {
         /// The sources.
         sources: Vec<SourceId>,
     },
-    /// The agent has no files of this source.
+    /// The agent has no files of this erased source, or no records of this source that has left it.
     Erasure(SourceId),
 }
 
@@ -77,6 +79,14 @@ impl Effect for ConfirmTask {
                 require(sources.len() <= CONFIRMED_MAX, Refusal::TooMany(ResourceKind::Source))?;
                 sources.iter().try_for_each(|source| cx.put::<AgentEpochs>(source, &(self.agent, *epoch)))?;
             }
+            CompletedTask::Erasure(source)
+                if cx.has_level(super::former_agents::LEVEL)?
+                    && cx.change.get::<Forgotten>(source)?.is_none_or(|it| it.erased.is_none()) =>
+            {
+                let mut agents = cx.change.get::<FormerAgents>(source)?.unwrap_or_default();
+                agents.insert(self.agent, true);
+                cx.put::<FormerAgents>(source, &agents)?;
+            }
             CompletedTask::Erasure(source) => {
                 let mut agents = cx.change.get::<AgentErasures>(source)?.unwrap_or_default();
                 agents.insert(self.agent);
@@ -87,7 +97,7 @@ impl Effect for ConfirmTask {
     }
 }
 
-fn all<T: Table>(rows: &Rows) -> Listed<T> {
+pub(super) fn all<T: Table>(rows: &Rows) -> Listed<T> {
     let mut all: Vec<(T::Key, T::Value)> = Vec::new();
     loop {
         let page = rows.list::<T>(&[], all.last().map(|(key, _)| key), PAGE_ROWS_MAX)?;
@@ -124,7 +134,8 @@ fn pending_erasures(rows: &Rows) -> Result<Vec<PendingTask>, Unreadable> {
     for (source, row) in all::<RetiredSources>(rows)? {
         if erasure(rows, source)?.is_some() {
             let former = query::source_moves(rows, &source)?.and_then(|it| it.former_agent);
-            let agents: BTreeSet<AgentId> = former.into_iter().chain([row.facts.agent]).collect();
+            let earlier = rows.get::<FormerAgents>(&source)?.unwrap_or_default().into_keys();
+            let agents: BTreeSet<AgentId> = earlier.chain(former).chain([row.facts.agent]).collect();
             for agent in agents.difference(&rows.get::<AgentErasures>(&source)?.unwrap_or_default()) {
                 pending.extend(task(rows, source, row.facts.domain, *agent)?);
             }

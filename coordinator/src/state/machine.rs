@@ -215,6 +215,22 @@ impl Machine {
         self.rows.freeze().map(|layer| Frozen { layer, position, digest, configuration })
     }
 
+    /// The state for a backup, which depots store in clear: without the secrets of authenticators. The store is unchanged.
+    pub(crate) fn without_secrets(mut self) -> Result<Self, Unreadable> {
+        use crate::state::registry::access::Authenticators;
+        let enrolled = crate::state::agent_tasks::all::<Authenticators>(&self.rows)?;
+        if !enrolled.is_empty() {
+            let mut change = self.rows.change();
+            for (subject, _) in &enrolled {
+                change.remove::<Authenticators>(subject);
+            }
+            change.commit()?;
+            let metadata = self.notes();
+            self.rows.put_metadata::<Meta>(&(), &metadata)?;
+        }
+        Ok(self)
+    }
+
     /// Drops the changed rows that `freeze` set aside, once they have been flushed to the state store.
     pub fn thaw(&mut self) {
         self.rows.thaw();

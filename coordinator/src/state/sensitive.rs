@@ -1,8 +1,13 @@
 //! Recognises and describes the commands that need a second person's approval while approvals are on.
 //!
+//! With the second generation of guards, these are all commands but those that `harmless` lists.
+//!
 //! An approval is bound to the description, so the description must cover every effect of the command. All members must
 //! compute the same description, so a change to its wording needs a new feature level.
 
+mod harmless;
+mod keys;
+mod others;
 mod reductions;
 
 use serde_json::Value;
@@ -11,7 +16,6 @@ use strongroom_access::messages::{Change as Access, KeyChange};
 use strongroom_core::contract::BackupPolicy;
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::SourceId;
-use strongroom_core::seal::KeyInfo;
 use strongroom_residency::events::Event;
 use strongroom_residency::lock::SignedLock;
 use strongroom_residency::messages::Change as Residency;
@@ -22,10 +26,10 @@ use crate::state::base::context::Context;
 use crate::state::base::outcome::Fault;
 use crate::state::base::text::Name;
 use crate::state::catalog::retention::{ChangeRetention, Holds, erasures};
-use crate::state::cluster::guards::Guards;
+use crate::state::cluster::guards::{self, Guards, SECOND_GENERATION};
 use crate::state::command::Command;
 use crate::state::enrolment::tokens::JoinRole;
-use crate::state::keys::{self, ChangeKeys};
+use crate::state::keys::ChangeKeys;
 use crate::state::registry::access::AccessSettings;
 use crate::state::registry::contracts::Contracts;
 use crate::state::registry::operators::registered;
@@ -87,7 +91,7 @@ pub(crate) fn describe_with_guards(
             let (from, to) = (before / 1_000, it.trash_ms / 1_000);
             (it.trash_ms < before).then(|| format!("shorten the trash period from {from} s to {to} s"))
         }
-        Command::ChangeKeys(ChangeKeys(KeyChange::Publish(document))) => revocation(cx, document)?,
+        Command::ChangeKeys(ChangeKeys(KeyChange::Publish(document))) => keys::revocation(cx, document)?,
         Command::ChangeAccess(ChangeAccess(Access::Configure(next))) => {
             settings.is_weakened_by(next).then(|| format!("change the access settings from {settings} to {next}"))
         }
@@ -99,6 +103,11 @@ pub(crate) fn describe_with_guards(
             Some(format!("restore snapshot {snapshot} of {} over a live system", name_of(cx, *source)?))
         }
         command => people(cx, command)?,
+    };
+    let is_strict = assumes_guards || guards::generation(&cx.change)? >= SECOND_GENERATION;
+    let summary = match summary {
+        None if is_strict && !harmless::is_harmless(cx, command)? => Some(others::describe(cx, command)?),
+        summary => summary,
     };
     Ok(summary.map(|summary| Description { source: command.source(), summary, confidential }))
 }
@@ -169,13 +178,19 @@ fn with_effects(summary: String, effects: &[String]) -> String {
     if effects.is_empty() { summary } else { format!("{summary}. Effects: {}", effects.join("; ")) }
 }
 
-/// Describes each setting that differs between two backup policies, sorted by JSON key.
-fn differences(before: &BackupPolicy, after: &BackupPolicy) -> Vec<String> {
+/// The JSON keys in which two backup policies differ, sorted.
+fn changed_keys(before: &BackupPolicy, after: &BackupPolicy) -> std::collections::BTreeSet<String> {
     let [before, after] = [before, after].map(|it| serde_json::to_value(it).unwrap_or_default());
     let keys = [&before, &after].into_iter().filter_map(Value::as_object).flat_map(serde_json::Map::keys);
+    keys.filter(|key| before.get(key) != after.get(key)).cloned().collect()
+}
+
+/// Describes each setting that differs between two backup policies, sorted by JSON key.
+fn differences(before: &BackupPolicy, after: &BackupPolicy) -> Vec<String> {
+    let keys = changed_keys(before, after);
+    let [before, after] = [before, after].map(|it| serde_json::to_value(it).unwrap_or_default());
     let shown = |policy: &Value, key: &str| policy.get(key).map_or_else(|| "unset".to_owned(), Value::to_string);
-    let keys: std::collections::BTreeSet<&String> = keys.filter(|key| before.get(key) != after.get(key)).collect();
-    keys.into_iter().map(|key| format!("{key} from {} to {}", shown(&before, key), shown(&after, key))).collect()
+    keys.iter().map(|key| format!("{key} from {} to {}", shown(&before, key), shown(&after, key))).collect()
 }
 
 /// Describes a change to the countries of a jurisdiction that is in use. Policies can allow or forbid a jurisdiction,
@@ -224,18 +239,4 @@ fn retention(cx: &Context<'_>, ChangeRetention { source, change, .. }: &ChangeRe
         }
         _ => None,
     })
-}
-
-/// Describes the keys that a new keyring revokes. A domain's first signed keyring always needs approval: it could omit
-/// keys of the unsigned keyring, which the coordinator has never seen.
-fn revocation(cx: &Context<'_>, document: &str) -> Summary {
-    let after = keys::publishable(document.as_bytes())?;
-    let listed =
-        |keys: Vec<KeyInfo>| keys.iter().map(|it| format!("{} ({})", it.id, it.jurisdiction)).collect::<Vec<_>>();
-    let (domain, remaining) = (after.domain(), listed(after.keys()).join(", "));
-    let Some(before) = keys::stored(cx, domain)? else {
-        return Ok(Some(format!("replace all keys of domain {domain} with {remaining}")));
-    };
-    let revoked = listed(keys::keys_only_in(&before, Some(&after))).join(", ");
-    Ok((!revoked.is_empty()).then(|| format!("revoke the key {revoked} of domain {domain}, leaving {remaining}")))
 }

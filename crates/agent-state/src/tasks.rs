@@ -52,14 +52,21 @@ impl AgentFolder {
 
     /// Deletes a source's cache, spool, credentials and history durably. Nothing may use them meanwhile.
     pub fn erase(&self, source: SourceId) -> Result<(), FolderError> {
-        for parent in self.parents() {
-            let directory = format!("{parent}/{source}");
-            let path = self.path().join(&directory);
-            match std::fs::remove_dir_all(&path) {
-                Ok(()) => self.disk().sync_dir(parent).map_err(failed(parent))?,
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                Err(error) => return Err(failed(&directory)(DiskError::from_io(DiskOp::Remove, &path, error))),
-            }
+        self.parents().into_iter().try_for_each(|parent| self.remove_directory(&format!("{parent}/{source}")))
+    }
+
+    /// Deletes a source's cache durably. Nothing may use it meanwhile.
+    #[doc(hidden)]
+    pub fn remove_cache(&self, source: SourceId) -> Result<(), FolderError> {
+        self.remove_directory(&Self::cache_of(source))
+    }
+
+    fn remove_directory(&self, directory: &str) -> Result<(), FolderError> {
+        let (path, parent) = (self.path().join(directory), directory.rsplit_once('/').unwrap_or_default().0);
+        match std::fs::remove_dir_all(&path) {
+            Ok(()) => self.disk().sync_dir(parent).map_err(failed(parent))?,
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => return Err(failed(directory)(DiskError::from_io(DiskOp::Remove, &path, error))),
         }
         Ok(())
     }

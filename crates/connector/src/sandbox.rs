@@ -7,6 +7,8 @@ use std::path::Path;
 use std::time::Duration;
 
 pub use scratch::{Scratch, StopSignal};
+#[doc(hidden)]
+pub use scratch::{abandoned, remove_abandoned};
 use strongroom_core::error::Code;
 
 use crate::ConnectOptions;

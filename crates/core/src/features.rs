@@ -53,8 +53,11 @@ impl FeatureLevel {
     /// From this level on, shortening a source's retention records an audit event and lengthens the trash period.
     #[doc(hidden)]
     pub const SHORTER_RETENTION: Self = Self(14);
+    /// Adds the second generation of guards, and the tracking of former agents' caches.
+    #[doc(hidden)]
+    pub const CONTROLS: Self = Self(15);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::SHORTER_RETENTION;
+    pub const SUPPORTED: Self = Self::CONTROLS;
 }
 
 impl fmt::Display for FeatureLevel {

@@ -62,6 +62,13 @@ kinds! {
     #[doc(hidden)]
     COMMITS_LOST = "commits_lost", "Run that command on the agent's host, first with --plan. Ids that the server has used again \
         are conflicts. This finding ends after a day; `strongroom log` keeps the command.";
+    /// An unusual order to delete, which a depot with a deletion delay has not carried out yet.
+    #[doc(hidden)]
+    DELETION_PENDING = "deletion_pending", "If nobody intended this, follow docs/runbooks/stolen-host.md. On the depot's host, \
+        `strongroom depot deletions DIR --withdraw` keeps the data. Otherwise this finding ends after a day.";
+    /// A depot whose deletions were withdrawn on its host.
+    #[doc(hidden)]
+    DELETION_WITHDRAWN = "deletion_withdrawn", "Rescue what you need. Then, on its host: strongroom depot deletions DIR --resume";
     /// A depot that is near its configured capacity.
     CAPACITY_LOW = "capacity_low", "Raise capacity_bytes in its config.toml and restart it, or add a depot.";
     /// A depot that can't check its copies of snapshots, or can't record the damage that it finds.

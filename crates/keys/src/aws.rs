@@ -46,13 +46,23 @@ pub(crate) fn key(url: &str) -> Result<Key, SourceError> {
         .text("endpoint")
         .or_else(|| variable("AWS_ENDPOINT_URL_KMS"))
         .or_else(|| variable("AWS_ENDPOINT_URL"));
-    let base =
-        Url::parse(&base.unwrap_or_else(|| format!("https://kms.{region}.amazonaws.com"))).ok().filter(Url::has_host);
+    let base = Url::parse(&base.unwrap_or_else(|| format!("https://kms.{region}.{}", domain_of(&region))))
+        .ok()
+        .filter(Url::has_host);
     let base = base.ok_or_else(|| parameters.error("the endpoint is not a URL").advise("Write it as https://HOST."))?;
     let endpoint = Endpoint::new(base, &mut parameters, variable("AWS_CA_BUNDLE"))?;
     parameters.finish()?;
     let id = if key.starts_with("arn:") { format!("awskms:{key}") } else { format!("awskms:{key}?region={region}") };
     Ok(Key { kind: "aws-kms", id, provider: Box::new(Kms { endpoint, region, key: key.to_owned() }) })
+}
+
+/// The domain of a region's partition.
+fn domain_of(region: &str) -> &'static str {
+    match region.split('-').next() {
+        Some("eusc") => "amazonaws.eu",
+        Some("cn") => "amazonaws.com.cn",
+        _ => "amazonaws.com",
+    }
 }
 
 impl Kms {

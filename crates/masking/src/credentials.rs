@@ -38,7 +38,7 @@ const KEYWORDS: [&str; 8] = ["", "false", "no", "none", "null", "off", "true", "
 const PEM_MARKER: &str = "PRIVATE KEY-----";
 
 /// Whether a member, column or setting is named like a credential. Case, digits and separators are ignored.
-pub(crate) fn is_name(name: &str) -> bool {
+pub fn is_name(name: &str) -> bool {
     let letters = name.bytes().rev().filter(u8::is_ascii_alphabetic).map(|it| it.to_ascii_lowercase());
     let mut last = letters.clone();
     let (Some(second), Some(first)) = (last.next(), last.next()) else { return false };
@@ -107,6 +107,45 @@ pub(crate) fn find(text: &str, mut found: impl FnMut(Range<usize>)) {
             }
         }
     }
+}
+
+/// Whether a whole value is a password hash, in the formats of crypt, LDAP, Django and PostgreSQL.
+fn is_password_hash(text: &str) -> bool {
+    const STARTS: [&str; 13] = [
+        "$1$",
+        "$2a$",
+        "$2b$",
+        "$2y$",
+        "$5$",
+        "$6$",
+        "$y$",
+        "$argon2",
+        "$scrypt$",
+        "{SSHA",
+        "{CRYPT}",
+        "pbkdf2",
+        "SCRAM-SHA-",
+    ];
+    text.len() >= 20 && !text.contains(' ') && STARTS.iter().any(|it| text.starts_with(it))
+}
+
+/// A text with `hidden` in place of each credential that its form shows, or of all of it if it `is_named` like one. Returns
+/// `None` if it has none.
+pub fn without_credentials(text: &str, is_named: bool, hidden: &str) -> Option<String> {
+    if (is_named && text.len() > 1 && is_value(text)) || is_password_hash(text) {
+        return Some(hidden.to_owned());
+    }
+    let mut ranges = Vec::new();
+    find(text, |range| ranges.push(range));
+    ranges.sort_by_key(|it| it.start);
+    let (mut shown, mut done) = (String::new(), 0);
+    for range in ranges.iter().filter(|it| text.get((*it).clone()) != Some(hidden)) {
+        if let Some(before) = text.get(done..range.start) {
+            shown.extend([before, hidden]);
+        }
+        done = done.max(range.end);
+    }
+    (done > 0).then(|| shown + text.get(done..).unwrap_or_default())
 }
 
 fn url_password(from_colon: &str) -> Option<Range<usize>> {

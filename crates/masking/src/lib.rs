@@ -26,6 +26,8 @@ mod error;
 
 pub use column::{Leftover, LeftoverKind};
 pub use coverage::rule_labels;
+#[doc(hidden)]
+pub use credentials::{is_name as is_credential_name, without_credentials};
 pub use dictionary::{Dictionary, Fingerprint};
 pub use error::MaskError;
 pub use marks::{Mark, Marked, Marks};

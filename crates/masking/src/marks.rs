@@ -64,6 +64,13 @@ impl Marks {
         Self { columns, rules }
     }
 
+    /// The same for deciding what a reader sees. A column that masking replaces only in part is secret all the same.
+    #[doc(hidden)]
+    pub fn for_readers(profile: &Profile, class: &str) -> Self {
+        let columns = profile.facts(class).secret.into_iter().map(|it| (Mark::Secret, it)).collect();
+        Self { columns, ..Self::of(profile, class) }
+    }
+
     /// Whether all of a column has the mark, in every record.
     pub fn covers(&self, mark: Mark, column: &str) -> bool {
         let mut fields = self.rules.iter().filter(|it| !it.is_conditional()).flat_map(|it| mark.fields(it));

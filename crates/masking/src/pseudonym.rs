@@ -23,6 +23,8 @@ pub struct PseudonymKey {
     hash: KeyedHash,
     /// Recent pseudonyms. The same few people own and edit most records.
     cache: Mutex<HashMap<String, String, FixedState>>,
+    /// Set if values are erased: a replacement then follows from this and the value's format alone.
+    erasure: Option<[u8; 32]>,
 }
 
 /// The alphabets outside ASCII, two for each block of 128 code points: without upper case, and upper case.
@@ -74,14 +76,60 @@ impl Alphabet {
     }
 }
 
+/// The form in which an erased text is replaced. Names, prose and e-mail addresses get a fixed one, which is never longer
+/// than they are. Anything else, such as a phone number, keeps its own, because a constraint may require that.
+fn neutral_form(text: &str) -> &str {
+    let is_words = |text: &str| {
+        text.chars().all(|c| c.is_alphanumeric() || c.is_whitespace() || ".,-_'’+".contains(c))
+            && text.chars().any(|c| c.is_alphabetic() && !c.is_uppercase())
+            && !text.chars().all(|c| c.is_ascii_hexdigit() || c == '-')
+    };
+    let form = match text.split_once('@') {
+        Some((user, domain)) if is_words(domain) && (is_words(user) || user.chars().all(char::is_alphanumeric)) => {
+            "xxxxxxxx@xx.xx"
+        }
+        None if is_words(text) => "xxxxxxxx",
+        _ => text,
+    };
+    if text.chars().count() >= form.len() { form } else { text }
+}
+
 impl PseudonymKey {
     /// The key of the source with these id functions.
     pub fn of(ids: &IdFunctions) -> Self {
-        Self { hash: KeyedHash::new(ids.profile(), &ids.blob(b"strongroom v1 pseudonyms").0), cache: Mutex::default() }
+        Self {
+            hash: KeyedHash::new(ids.profile(), &ids.blob(b"strongroom v1 pseudonyms").0),
+            cache: Mutex::default(),
+            erasure: None,
+        }
+    }
+
+    /// A key that replaces values instead of permuting them, so that no key can bring them back. `subject` names the
+    /// record whose values are replaced.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn erasing(&self, subject: &[u8]) -> Self {
+        let seed = self.hash.digest(&[b"e", &self.erasure.unwrap_or_default()[..], subject].concat());
+        Self { hash: self.hash.clone(), cache: Mutex::default(), erasure: Some(seed) }
+    }
+
+    pub(crate) const fn is_erasing(&self) -> bool {
+        self.erasure.is_some()
+    }
+
+    /// An endless sequence of bytes that follows from a message.
+    fn stream(&self, message: &[u8]) -> impl Iterator<Item = u8> + use<'_> {
+        std::iter::successors(Some(self.hash.digest(message)), |block| Some(self.hash.digest(block))).flatten()
     }
 
     /// Permutes digits, each given with its radix.
     fn permute(&self, shape: &[u8], digits: &mut [(u16, u16)]) {
+        if let Some(seed) = &self.erasure {
+            for ((digit, radix), byte) in digits.iter_mut().zip(self.stream(seed)) {
+                *digit = u16::from(byte) % *radix;
+            }
+            return;
+        }
         let shape = self.hash.digest(shape);
         let first = digits.first().copied();
         self.feistel(&shape, digits);
@@ -132,6 +180,7 @@ impl PseudonymKey {
     }
 
     fn permute_text(&self, text: &str) -> String {
+        let text = if self.is_erasing() { neutral_form(text) } else { text };
         let mut shape = String::with_capacity(text.len() + 1);
         let (mut digits, mut alphabets) = (Vec::with_capacity(text.len()), Vec::with_capacity(text.len()));
         shape.push('t');
@@ -178,6 +227,7 @@ impl PseudonymKey {
 
     /// A date at most 255 days away.
     pub(crate) fn date(&self, date: Date) -> Option<Date> {
+        let date = if self.is_erasing() { DAY_ZERO } else { date };
         let days = (date - DAY_ZERO).get_days();
         let permuted = u32::try_from(self.bits(days.cast_unsigned().into(), DATE_BLOCK_BITS)).ok()?.cast_signed();
         date.checked_add(jiff::Span::new().try_days(permuted - days).ok()?).ok()
@@ -185,9 +235,7 @@ impl PseudonymKey {
 
     /// Endless hexadecimal digits that depend on a secret, and can't be decrypted with the key.
     pub(crate) fn filler(&self, secret: &[u8]) -> impl Iterator<Item = char> {
-        let blocks = std::iter::successors(Some(self.hash.digest(&[b"f", secret].concat())), |block| {
-            Some(self.hash.digest(block))
-        });
-        blocks.flatten().filter_map(|byte| char::from_digit((byte & 0x0f).into(), 16))
+        let message = [b"f".as_slice(), self.erasure.as_ref().map_or(secret, <[u8; 32]>::as_slice)].concat();
+        self.stream(&message).filter_map(|byte| char::from_digit((byte & 0x0f).into(), 16))
     }
 }

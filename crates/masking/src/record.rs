@@ -138,7 +138,10 @@ impl ClassMasker {
             match self.cell(field.column, &met) {
                 (_, Action::Keep) => {}
                 (cell, Action::Inspect) => cell.inspect(field.bytes),
-                (cell, action) => field.replacement = replacement(&cell, key, action, &field.value()?),
+                (cell, action) => {
+                    let own = key.is_erasing().then(|| key.erasing(field.column.name.to_lowercase().as_bytes()));
+                    field.replacement = replacement(&cell, own.as_ref().unwrap_or(key), action, &field.value()?);
+                }
             }
         }
         if fields.iter().all(|it| it.replacement.is_none()) {

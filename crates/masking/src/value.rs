@@ -143,6 +143,13 @@ pub(crate) fn is_uuid(text: &str) -> bool {
 fn decimal(key: &PseudonymKey, text: &str) -> String {
     let first = text.find(|c: char| c.is_ascii_digit()).map_or(text.len(), |at| at + 1);
     let (kept, rest) = text.split_at(first);
+    if key.is_erasing() {
+        // A first digit of 1 is within any precision that another digit but 0 is.
+        let kept = kept.replace(|c| ('2'..='9').contains(&c), "1");
+        let masked = key.text(rest);
+        let is_zero = !kept.chars().chain(masked.chars()).any(|c| ('1'..='9').contains(&c));
+        return format!("{}{masked}", if is_zero { kept.replace('-', "") } else { kept });
+    }
     // A server drops the sign of a negative zero. Cycle walking skips that value and keeps the mapping a permutation.
     let is_zero = |digits: &str| !digits.contains(|c| ('1'..='9').contains(&c));
     let skips_zero = kept.contains('-') && is_zero(kept) && !is_zero(rest);

@@ -15,6 +15,10 @@ pub mod restores;
 pub mod drills;
 pub mod runs;
 pub mod agent_tasks;
+#[doc(hidden)]
+pub mod former_agents;
+#[doc(hidden)]
+pub mod restrictions;
 pub mod evidence;
 pub mod constants;
 #[doc(hidden)]

@@ -92,7 +92,8 @@ pub(super) struct Activity {
     /// The position of the first new event; the size of the log if there is none.
     pub(super) first: u64,
     pub(super) operations: Vec<Operation>,
-    /// One event for each copy in which damage was found, each long gap in a journal, and each shorter retention.
+    /// One event for each copy in which damage was found, each long gap in a journal, each shorter retention, and
+    /// each sensitive change.
     pub(super) warnings: Vec<Event>,
     /// The new requests for approval, and the decisions on them.
     pub(super) approvals: Vec<AuditEvent>,
@@ -112,6 +113,7 @@ impl Activity {
         let known = next.filter(|next| *next <= end);
         let (mut first, mut operations, mut damage) = (end, Vec::new(), BTreeMap::new());
         let (mut warnings, mut approvals, mut shortened) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let mut changes = Vec::new();
         read(coordinator, known.unwrap_or_else(|| end.saturating_sub(AUDIT_PAGE.into()))..end, |leaf, event| {
             if known.is_some() || since.is_none_or(|since| event.wall >= since) {
                 first = first.min(leaf);
@@ -124,6 +126,8 @@ impl Activity {
                     shortened.entry(event.object.as_str().to_owned()).or_insert(event.wall);
                 } else if crate::approvals::step_of(&event).is_some() {
                     approvals.push(event);
+                } else if crate::changes::deed_of(&event).is_some() {
+                    changes.push(event);
                 }
             }
         })?;
@@ -143,6 +147,7 @@ impl Activity {
                 add_counts(&event, &mut operations);
             })?;
         }
+        warnings.extend(crate::changes::announce(coordinator, &changes, overview)?);
         warnings.extend(damage.iter().filter_map(|(object, time)| Event::damage(object, *time, overview)));
         for source in &overview.sources {
             if let Some(time) = shortened.get(&source.source) {

@@ -20,9 +20,10 @@ use strongroom_operations::protect::status::retention::{DELETION_PAUSED, is_paus
 use strongroom_operations::read::suspect::{REFERENCES_BROKEN, SUSPECT_SNAPSHOT};
 
 /// The kinds of finding that are reported at once.
-const IMMEDIATE: [&str; 9] = [
+const IMMEDIATE: [&str; 10] = [
     RUN_FAILED,
     DRILL_FAILED,
+    Kind::DELETION_PENDING.name,
     Kind::VOLUME_FULL.name,
     SUSPECT_SNAPSHOT,
     REFERENCES_BROKEN,
@@ -295,6 +296,9 @@ impl Alerts {
                 }
                 _ if event.kind.as_deref() == Some(Kind::COMMITS_LOST.name) => {
                     "no further commits were lost; `strongroom log` has the command for the earlier ones".to_owned()
+                }
+                _ if event.kind.as_deref() == Some(Kind::DELETION_PENDING.name) => {
+                    "it reports no new deletion; `strongroom depot deletions DIR` on its host lists those that still wait".to_owned()
                 }
                 _ if event.kind.as_deref() == Some(JOURNAL_INTERRUPTED) => {
                     "its journal is no longer interrupted; any gap remains".to_owned()

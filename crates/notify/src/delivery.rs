@@ -60,6 +60,8 @@ pub(super) struct Round {
     pub(super) samples: Vec<Sample>,
     /// Audit events for syslog, with their positions.
     pub(super) audit: Vec<(u64, AuditEvent)>,
+    /// The newest signed checkpoint of the audit log, which leaves the cluster with each message.
+    pub(super) checkpoint: Option<String>,
 }
 
 impl Round {
@@ -72,8 +74,10 @@ impl Round {
         clock: &dyn Clock,
     ) -> Results {
         let (began, cluster) = (clock.monotonic(), self.cluster.as_deref());
+        let checkpoint = self.checkpoint.as_deref();
         let has_time = || clock.monotonic().since(began) < DELIVERY_TIME;
-        let webhook = |to: &Target| outbox.webhook.deliver(has_time, |event| webhook::post(http, to, event));
+        let webhook =
+            |to: &Target| outbox.webhook.deliver(has_time, |event| webhook::post(http, to, event, checkpoint));
         let heartbeat = |to: &Target| self.is_heartbeat_due.then(|| webhook::ping(http, to));
         let servicenow = |to: &Target| outbox.servicenow.deliver(has_time, |it| Instance::of(to)?.apply(http, it));
         let datadog = |to: &Target| {
@@ -82,10 +86,11 @@ impl Round {
                 outbox.datadog.deliver(has_time, |event| Agent::of(to)?.send_event(event)).unwrap_or(Ok(()))
             }))
         };
-        let email = |to: &Target| outbox.email.deliver_partly(has_time, |it| Mailer::of(to)?.send(it, mail));
+        let email =
+            |to: &Target| outbox.email.deliver_partly(has_time, |it| Mailer::of(to)?.send(it, mail, checkpoint));
         let syslog = |to: &Target| {
             let (last, _) = self.audit.last()?;
-            let forward = || Server::of(to)?.forward(&self.audit, cluster);
+            let forward = || Server::of(to)?.forward(&self.audit, cluster, checkpoint);
             Some(forward().map(|()| outbox.syslog = Cursor::at(last + 1)))
         };
         let openlineage = |to: &Target| outbox.openlineage.deliver(has_time, |it| Endpoint::of(to)?.post(http, it));
@@ -104,15 +109,19 @@ impl Round {
 
 /// Sends a test message to each target.
 pub(super) fn test(client: &Client, targets: &Targets) -> Result<Results, Failure> {
-    let (now, id) = (client.clock.wall(), client::new_run(client)?.0);
-    let (event, http) = (Event::test(now), Http::default());
+    send_now(client, targets, &Event::test(client.clock.wall()))
+}
+
+/// Sends an event to each target once, without a queue. A destination that takes no text gets its test.
+pub(super) fn send_now(client: &Client, targets: &Targets, event: &Event) -> Result<Results, Failure> {
+    let (now, id, http) = (client.clock.wall(), client::new_run(client)?.0, Http::default());
     let send = |destination, to: &Target| match destination {
-        Destination::Webhook => webhook::post(&http, to, &event.clone().into()),
+        Destination::Webhook => webhook::post(&http, to, &event.clone().into(), None),
         Destination::Heartbeat => webhook::ping(&http, to),
-        Destination::ServiceNow => Change::test(&event).iter().try_for_each(|it| Instance::of(to)?.apply(&http, it)),
-        Destination::Datadog => Agent::of(to)?.send_event(&event),
+        Destination::ServiceNow => Change::test(event).iter().try_for_each(|it| Instance::of(to)?.apply(&http, it)),
+        Destination::Datadog => Agent::of(to)?.send_event(event),
         Destination::Email => Mailer::of(to)?.send_once(event.clone().into()),
-        Destination::Syslog => Server::of(to)?.test(&event),
+        Destination::Syslog => Server::of(to)?.test(event),
         Destination::OpenLineage => RunEvent::test(id, now).iter().try_for_each(|it| Endpoint::of(to)?.post(&http, it)),
     };
     let job =

@@ -104,13 +104,14 @@ impl Mailer {
         mut self,
         mail: &mut QueuedMail,
         submissions: &Submissions,
+        checkpoint: Option<&str>,
     ) -> Result<Option<Undelivered>, Undelivered> {
         for address in mail.copy_to.iter().filter_map(|it| parse_address(it).ok()) {
             if !self.to.contains(&address) {
                 self.to.push(address);
             }
         }
-        let (id, content) = self.content(&mail.notification)?;
+        let (id, content) = self.content(&mail.notification, checkpoint)?;
         let Self { relay, from, mut to } = self;
         to.retain(|it| !mail.finished.contains(&it.to_string()));
         let results = submissions.run(id, move || relay.submit(from, to, &content))?;
@@ -136,11 +137,11 @@ impl Mailer {
 
     /// Sends a mail that is not retried.
     pub(super) fn send_once(self, notification: Notification) -> Result<(), Undelivered> {
-        self.send(&mut notification.into(), &Submissions::default())?.map_or(Ok(()), Err)
+        self.send(&mut notification.into(), &Submissions::default(), None)?.map_or(Ok(()), Err)
     }
 
     /// The mail's id, which stays the same when it is sent again, and its headers and body in ASCII.
-    fn content(&self, notification: &Notification) -> Result<(String, Vec<u8>), String> {
+    fn content(&self, notification: &Notification, checkpoint: Option<&str>) -> Result<(String, Vec<u8>), String> {
         let event = &notification.event;
         let cluster = event.cluster.as_ref().map(|id| format!("\nCluster: {id}")).unwrap_or_default();
         let body = format!("{}{cluster}\nTime: {}\n", notification.text(), event.time);
@@ -148,6 +149,8 @@ impl Mailer {
         let time_us = WallTime::parse(&event.time).map_or(0, |it| it.0.unsigned_abs());
         let recipients: String = self.to.iter().map(ToString::to_string).collect();
         let id = hex::encode(labelled_hash(CipherSuite::Fips, "mail", (recipients + &body).as_bytes()));
+        let checkpoint = checkpoint.map(|it| format!("Audit log: {}\n", serde_json::json!({ "checkpoint": it })));
+        let body = body + &checkpoint.unwrap_or_default();
         let message = self
             .to
             .iter()
@@ -181,7 +184,8 @@ mod tests {
     #[test]
     fn a_subject_is_encoded_and_starts_no_header() {
         let event = Event { about: "Köln a\r\nBcc: d@example.net".into(), ..Event::test(WallTime(0)) };
-        let content = String::from_utf8(Mailer::of(&target(1)).unwrap().content(&event.into()).unwrap().1).unwrap();
+        let content =
+            String::from_utf8(Mailer::of(&target(1)).unwrap().content(&event.into(), None).unwrap().1).unwrap();
         assert!(content.is_ascii() && content.contains("=?utf-8?b?S8O2") && !content.contains("\nBcc"), "{content}");
     }
 
@@ -218,7 +222,8 @@ mod tests {
         for time in [WallTime(0), WallTime(1_000_000)] {
             queue.push(time, Notification::from(Event::test(time)).into());
         }
-        let mut deliver = || queue.deliver_partly(|| true, |it| Mailer::of(&target)?.send(it, &Submissions::default()));
+        let mut deliver =
+            || queue.deliver_partly(|| true, |it| Mailer::of(&target)?.send(it, &Submissions::default(), None));
         assert!(deliver().unwrap().unwrap_err().why.contains("oncall@example.net: 451"));
         assert!(deliver().unwrap().is_ok() && deliver().is_none());
         assert_eq!(server.join().unwrap(), ["<team>", "<team><oncall>", "<oncall>"]);

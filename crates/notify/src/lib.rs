@@ -11,6 +11,7 @@
 //! and secrets stay on those hosts. A notification names sources and error codes, and never a record, a class or a connection.
 
 mod activity;
+mod changes;
 mod address;
 mod alerts;
 mod approvals;

@@ -19,6 +19,7 @@ use strongroom_operations::Client;
 use strongroom_operations::installation::client;
 use strongroom_operations::installation::connection::RENEW_ISSUERS;
 use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::audit::signed;
 use strongroom_operations::installation::file_lock;
 use strongroom_operations::installation::finding::Finding;
 use strongroom_operations::protect::status::evaluate;
@@ -296,7 +297,8 @@ impl Monitor {
         let reminders = state.alerts.reminders(&findings, now);
         state.announce(reminders, true, &self.routes, now);
 
-        let round = Round { cluster: state.cluster.clone(), holds_lease, ..Round::default() };
+        let checkpoint = signed(coordinator).ok().map(|it| it.checkpoint);
+        let round = Round { cluster: state.cluster.clone(), holds_lease, checkpoint, ..Round::default() };
         if !holds_lease {
             // The holder of the lease may not know that this host was cut off, and so can't report the recovery.
             let mut kinds =

@@ -9,7 +9,11 @@ use strongroom_operations::installation::coordinator::Coordinator;
 use strongroom_operations::installation::coordinator::members::ask_leader;
 use strongroom_operations::protect::status::notifications::exchange;
 
+use crate::alerts::{Event, WARNING};
+use crate::changes::{IF_UNEXPECTED, SENSITIVE_CHANGE};
+use crate::destination::Destination;
 use crate::routes::{RouteChange, Routes};
+use crate::state::label;
 
 /// How long a check waits for the coordinator.
 pub(super) const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(8);
@@ -59,7 +63,9 @@ pub(super) fn publish(
 
 /// Saves changes on this host, and waits until every coordinator host has them. One that does not is named in a warning.
 pub fn save(client: &Client, changes: &[RouteChange]) -> Result<(), Failure> {
-    Routes::update(client, |routes, _| routes.changed(changes, client.clock.wall()))?;
+    let before = Routes::of_host(client)?;
+    let after = Routes::update(client, |routes, _| routes.changed(changes, client.clock.wall()))?;
+    announce(client, changes, &before, &after)?;
     if client.has_scheduler()
         && client.installation().defaults.has_coordinator()
         && let Err(failure) = confirm(&client.with_timeout(COORDINATOR_TIMEOUT))
@@ -68,6 +74,36 @@ pub fn save(client: &Client, changes: &[RouteChange]) -> Result<(), Failure> {
             "the notification settings are saved on this host only, until `strongroom up` reaches the cluster: {}",
             failure.chain().join(": ")
         ));
+    }
+    Ok(())
+}
+
+/// Tells the earlier destinations that destinations have changed, so that nobody can silence them unnoticed.
+fn announce(client: &Client, changes: &[RouteChange], before: &Routes, after: &Routes) -> Result<(), Failure> {
+    let takes_text = |it| ![Destination::Heartbeat, Destination::ServiceNow, Destination::OpenLineage].contains(&it);
+    for scope in changes.iter().map(|it| it.scope.as_str()).collect::<std::collections::BTreeSet<_>>() {
+        let (old, new) = (before.resolved(scope), after.resolved(scope));
+        let describe = |destination| match (old.get(destination), new.get(destination)) {
+            (old, new) if old == new => None,
+            (_, Some(new)) => Some(format!("the {} is now {}", label(scope, destination), new.server(destination))),
+            (_, None) => Some(format!("the {} was removed", label(scope, destination))),
+        };
+        let differences: Vec<String> = Destination::ALL.into_iter().filter_map(describe).collect();
+        if differences.is_empty() {
+            continue;
+        }
+        let about = format!("host {}", strongroom_host::system::host_name());
+        let message = format!("its notifications were changed: {}", differences.join("; "));
+        let event = Event {
+            kind: Some(SENSITIVE_CHANGE.to_owned()),
+            next: Some(IF_UNEXPECTED.to_owned()),
+            ..Event::new(WARNING, about, message, client.clock.wall())
+        };
+        for (_, result) in crate::delivery::send_now(client, &old.only(takes_text), &event)? {
+            if let Err(failure) = result {
+                client.warn(format!("an earlier destination was not told of this change: {}", failure.why));
+            }
+        }
     }
     Ok(())
 }

@@ -93,15 +93,20 @@ impl Server {
         format!("<{}>1 {time} {host:.255} strongroom - {id:.32} - {fields}", self.facility * 8 + severity)
     }
 
-    /// Sends audit events, each with its position in the log.
-    pub(super) fn forward(&self, events: &[(u64, AuditEvent)], cluster: Option<&str>) -> Result<(), Undelivered> {
+    /// Sends audit events, each with its position in the log. The last one has the newest signed checkpoint too.
+    pub(super) fn forward(
+        &self,
+        events: &[(u64, AuditEvent)],
+        cluster: Option<&str>,
+        checkpoint: Option<&str>,
+    ) -> Result<(), Undelivered> {
         let line = |(leaf, event): &(u64, AuditEvent)| {
             let severity = match event.decision {
                 Decision::Denied => SEVERITY_WARNING,
                 _ if event.result.as_str().is_empty() => SEVERITY_INFO,
                 _ => SEVERITY_NOTICE,
             };
-            let fields = json!({
+            let mut fields = json!({
                 "cluster": cluster,
                 "leaf": leaf,
                 "actor": event.actor.as_str(),
@@ -110,13 +115,22 @@ impl Server {
                 "decision": event.decision,
                 "result": event.result.as_str(),
             });
+            let is_last = events.last().is_some_and(|(last, _)| last == leaf);
+            if let Some((fields, checkpoint)) = fields.as_object_mut().zip(checkpoint.filter(|_| is_last)) {
+                fields.insert("checkpoint".to_owned(), checkpoint.into());
+            }
             self.line(severity, &event.wall.to_rfc3339(), event.action.as_str(), &fields)
         };
         self.send(&events.iter().map(line).collect::<Vec<_>>())
     }
 
     pub(super) fn test(&self, event: &Event) -> Result<(), Undelivered> {
-        self.send(&[self.line(SEVERITY_INFO, &event.time, "test", &json!({ "message": event.text() }))])
+        self.send(&[self.line(
+            SEVERITY_INFO,
+            &event.time,
+            event.kind.as_deref().unwrap_or("test"),
+            &json!({ "message": event.text() }),
+        )])
     }
 
     fn send(&self, lines: &[String]) -> Result<(), Undelivered> {

@@ -29,8 +29,17 @@ pub(super) fn takes_groups(target: &Target) -> bool {
 }
 
 /// Posts an event.
-pub(super) fn post(http: &Http, target: &Target, event: &Notification) -> Result<(), Undelivered> {
-    let body = body(&target.url, event).to_string();
+pub(super) fn post(
+    http: &Http,
+    target: &Target,
+    event: &Notification,
+    checkpoint: Option<&str>,
+) -> Result<(), Undelivered> {
+    let mut body = body(&target.url, event);
+    if let Some((fields, checkpoint)) = body.as_object_mut().zip(checkpoint) {
+        fields.insert("checkpoint".to_owned(), checkpoint.into());
+    }
+    let body = body.to_string();
     http.send(&HttpServer::of_webhook(&target.url)?, |client| {
         client.post(&target.url).header(CONTENT_TYPE, "application/json").body(body)
     })

@@ -12,6 +12,7 @@ mod id_log;
 mod safety_snapshot;
 pub mod partial;
 pub mod preview;
+mod plan_filter;
 pub mod rescue_hint;
 pub mod revert;
 mod session;

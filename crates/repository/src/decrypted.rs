@@ -146,7 +146,19 @@ impl Unlock<'_> {
             failure
                 .advise(format!("Restore {path} from another copy of the depot: packs can't be decrypted without it."))
         })?;
-        let keys = context.open_keyring(key, &keyring)?;
+        let (keyring, keys) = match context.open_keyring(key, &keyring) {
+            Ok(keys) => (keyring, keys),
+            Err(failure) if failure.code() == Code::WrongKey => {
+                let replaced = depot.replaced_keyrings().unwrap_or_default().into_iter().rev();
+                let mut opened = replaced.filter_map(|it| context.open_keyring(key, &it).ok().map(|keys| (it, keys)));
+                let found = opened.next().ok_or(failure)?;
+                context.warn(format!(
+                    "this key was revoked in {name}; using the earlier keyring that the depot still keeps, which reads no later snapshot"
+                ));
+                found
+            }
+            Err(failure) => return Err(failure),
+        };
         let signers = trust.signers(context, &keyring, &keys, name)?;
         let index =
             Index::open(&scratch.path().join(INDEX)).attempt(|| "can't create an index in the scratch directory")?;

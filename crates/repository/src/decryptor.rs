@@ -79,9 +79,10 @@ impl OpenSnapshot {
         self.store.erased_records
     }
 
-    /// Whether its source has erasures, which a legal hold suspends for this snapshot.
+    /// Always `false`: a legal hold does not suspend erasures.
+    #[doc(hidden)]
     pub const fn suspends_erasures(&self) -> bool {
-        self.store.suspends_erasures
+        false
     }
 
     /// The number of records.
@@ -258,16 +259,12 @@ impl Decryptor {
     ) -> Result<OpenSnapshot, Failure> {
         let (head, point) = (snapshot.manifest.head(), snapshot.point.as_ref().filter(|it| it.transactions > 0));
         let eraser = self.eraser(manifests, head.source)?;
-        // A hold on a single snapshot covers no point after it.
-        let (sequence, taken) = point.map_or((head.sequence, head.started), |point| (0, point.time));
-        if eraser.applies_to(sequence, taken) {
+        if !eraser.is_empty() {
             let reading = Reading { sequence: Some(head.sequence + u64::from(point.is_some())), class };
             let what = || format!("can't apply the erasures to snapshot {}", head.snapshot);
             let patched = eraser.apply(&snapshot.view()?, reading).attempt(what)?;
             (snapshot.body, snapshot.store.erased_records) = (patched.body, patched.records);
             snapshot.store.add_overlay(patched.overlay);
-        } else {
-            snapshot.store.suspends_erasures = !eraser.is_empty();
         }
         Ok(snapshot)
     }

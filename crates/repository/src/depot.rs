@@ -70,6 +70,8 @@ pub struct Depot {
     format: DepotFormat,
     /// The same as `backend`, if that is one source's part of a shared repository.
     view: Option<Arc<SourceView>>,
+    /// Whether the depot has a deletion delay.
+    pub(crate) keeps_replaced_files: bool,
 }
 
 impl Depot {
@@ -91,11 +93,11 @@ impl Depot {
 
     /// Opens a depot whose `format` file is lost, with a format that the caller has recovered.
     pub const fn open_as(backend: Arc<dyn Backend>, format: DepotFormat) -> Self {
-        Self { backend, format, view: None }
+        Self { backend, format, view: None, keeps_replaced_files: false }
     }
 
     pub(crate) fn of_view(view: Arc<SourceView>, format: DepotFormat) -> Self {
-        Self { backend: Arc::clone(&view) as _, format, view: Some(view) }
+        Self { backend: Arc::clone(&view) as _, format, view: Some(view), keeps_replaced_files: false }
     }
 
     /// The source's view, if other sources share the repository and its keyring.

@@ -27,6 +27,7 @@ pub mod storage;
 pub mod store;
 pub mod tombstones;
 mod erasures;
+mod undeleted;
 pub mod verify;
 pub mod key_revision;
 pub mod manifests;

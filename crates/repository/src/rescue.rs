@@ -62,8 +62,13 @@ pub fn open_all(request: &RescueSource<'_>, context: &dyn ReaderContext) -> Resu
             let folder = repository.directory.as_ref().and_then(|folder| folder.canonicalize().ok());
             let scratch = make_scratch(scratch, folder.as_deref())?;
             let unlock = Unlock { name: &repository.name, key, trust: trust(), scratch };
-            let opened = open_depot(&repository, context)
-                .and_then(|depot| unlock.open(depot, context, |it| it.offers_forgotten = true));
+            let opened = open_depot(&repository, context).and_then(|depot| {
+                let tombstones = crate::undeleted::tombstones(&depot).attempt(|| "can't read the depot's manifests")?;
+                unlock.open(depot, context, |manifests| {
+                    manifests.offers_forgotten = true;
+                    manifests.set_tombstones(tombstones);
+                })
+            });
             attempts.push((repository.name, opened));
         }
     }

@@ -240,6 +240,10 @@ impl RepositoryReader for SourceView {
         self.whole().read_keyring(domain)
     }
 
+    fn read_replaced_keyrings(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.whole().read_replaced_keyrings(domain)
+    }
+
     fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
         self.whole().read_spare(domain)
     }
@@ -272,6 +276,10 @@ impl RepositoryWriter for SourceView {
 
     fn put_segment(&self, source: SourceId, name: SegmentName, bytes: &[u8]) -> Result<bool, BackendError> {
         self.whole().put_segment(source, name, bytes)
+    }
+
+    fn put_replaced_keyrings(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
+        self.whole().put_replaced_keyrings(domain, bytes)
     }
 
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {

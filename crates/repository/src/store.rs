@@ -72,14 +72,12 @@ pub struct DepotStore {
     overlays: Vec<Overlay>,
     /// The number of records that erasures have masked.
     pub(crate) erased_records: u64,
-    /// Whether a legal hold has suspended erasures.
-    pub(crate) suspends_erasures: bool,
 }
 
 impl DepotStore {
     /// The objects in the packs that a snapshot needs, or in all of them where the list is not known.
     pub const fn new(reader: Arc<Reader>, packs: Option<NeededPacks>) -> Self {
-        Self { reader, packs, is_stopped: None, overlays: Vec::new(), erased_records: 0, suspends_erasures: false }
+        Self { reader, packs, is_stopped: None, overlays: Vec::new(), erased_records: 0 }
     }
 
     /// Adds the objects that a replay of the journal, or an erasure, has built.

@@ -15,7 +15,8 @@ use strongroom_core::seal::VerifyingKey;
 use strongroom_core::upload::Opening;
 use strongroom_host::members::AttemptResult;
 use strongroom_host::residency::source_report;
-use strongroom_host::{Members, incidents};
+use strongroom_host::{Home, Members, incidents};
+use strongroom_model::restrictions;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1 as depots;
@@ -39,6 +40,7 @@ use tonic::transport::Channel;
 
 use super::Settings;
 use super::replies::{charge, check, confirmed, extended_order, invalid_response, policy, welcome};
+use super::restrictions::Restrictions;
 use crate::server::{
     self, Assignment, ExtendedSourceOrder, Refusal, SignedReceipt, SourceCheck, SourceInfo, SourcePolicy,
 };
@@ -53,6 +55,7 @@ pub(crate) struct CoordinatorClient {
     members: Members,
     /// Whether this depot should store backups of the cluster state, according to the coordinator's latest response.
     keeps_state: AtomicBool,
+    restrictions: Option<Restrictions>,
 }
 
 /// The leader's reply to a heartbeat.
@@ -67,7 +70,41 @@ pub(super) struct HeartbeatAnswer {
 
 impl CoordinatorClient {
     pub(crate) const fn new(members: Members) -> Self {
-        Self { members, keeps_state: AtomicBool::new(false) }
+        Self { members, keeps_state: AtomicBool::new(false), restrictions: None }
+    }
+
+    /// Makes the client keep the cluster's restrictions in the depot's directory.
+    pub(super) fn keeping_restrictions(self, home: &Home) -> Self {
+        Self { restrictions: Some(Restrictions::open(home)), ..self }
+    }
+
+    /// Returns `None` if the coordinator is too old to support it.
+    pub(super) async fn sync_restrictions(
+        &self,
+        request: &restrictions::Request,
+    ) -> Result<Option<restrictions::Reply>, Refusal> {
+        let request = &depots::SyncRestrictionsRequest { request: serde_json::to_vec(request).unwrap_or_default() };
+        self.ask(|mut client| async move {
+            Ok(match client.sync_restrictions(request.clone()).await.map(|reply| reply.into_inner().result) {
+                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+                result => match result? {
+                    Some(depots::sync_restrictions_reply::Result::Reply(json)) => {
+                        serde_json::from_slice(&json).map(Some).map_err(|_| Failure::default())
+                    }
+                    Some(depots::sync_restrictions_reply::Result::Failure(failure)) => Err(failure),
+                    None => Err(Failure::default()),
+                },
+            })
+        })
+        .await
+    }
+
+    /// Must precede each request whose reply contains rules or orders.
+    async fn settle(&self) -> Result<(), Refusal> {
+        match &self.restrictions {
+            Some(restrictions) => restrictions.settle(self).await,
+            None => Ok(()),
+        }
     }
 
     /// Whether this depot should store backups of the cluster state, according to the coordinator's latest response.
@@ -217,6 +254,7 @@ impl CoordinatorClient {
 #[async_trait]
 impl server::Group for CoordinatorClient {
     async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<SourceInfo, Refusal> {
+        self.settle().await?;
         let (names, serials) = certificate_ids(agent);
         let asked = JudgeUploadRequest {
             source: opening.source.0.to_vec(),
@@ -245,6 +283,9 @@ impl server::Group for CoordinatorClient {
         source: SourceId,
         begins: bool,
     ) -> Result<SourceInfo, Refusal> {
+        if begins {
+            self.settle().await?;
+        }
         let (names, serials) = certificate_ids(reader);
         let asked = JudgeReadingRequest { source: source.0.to_vec(), names, serials, begins };
         let judged = self.ask(|mut client| {
@@ -304,12 +345,17 @@ impl server::Group for CoordinatorClient {
     }
 
     async fn extended_orders(&self) -> Result<Vec<ExtendedSourceOrder>, Refusal> {
+        self.settle().await?;
         let all = self.list_orders(|mut client, request| async move { client.get_orders(request).await }).await?;
         all.into_iter().map(extended_order).collect()
     }
 
     async fn policies(&self) -> Result<Vec<SourcePolicy>, Refusal> {
+        self.settle().await?;
         let all = self.list_orders(|mut client, request| async move { client.get_policies(request).await }).await?;
+        if let Some(restrictions) = &self.restrictions {
+            restrictions.refresh(self).await?;
+        }
         all.into_iter().map(policy).collect()
     }
 

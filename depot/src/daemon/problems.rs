@@ -12,6 +12,7 @@ use strongroom_platform::tls::Role;
 
 use super::Settings;
 use super::health::HealthPages;
+use crate::delay::DeletionDelay;
 use crate::server::{ChallengeResult, ServerCounters};
 
 const USED_PERCENT_MAX: u64 = 85;
@@ -57,6 +58,7 @@ impl DepotProblems {
                 .problem(format!("its copies may be damaged: the check failed for {sources} of its sources ({code})"))
         }));
         found.extend(self.late_scrub(now));
+        found.extend(self.pages.server.delay().into_iter().flat_map(DeletionDelay::problems));
         let counters = self.pages.server.done();
         self.samples.retain(|(taken, _)| now.since(*taken) <= WINDOW);
         found.extend(self.samples.front().into_iter().flat_map(|(_, before)| of_counters(before, &counters)));

@@ -37,6 +37,7 @@ pub struct Repositories {
     /// The contents of the storage directory's owner file at the time of opening, if the file existed. A later change
     /// means that the directory was unmounted, or taken over by another host.
     owner: Option<Vec<u8>>,
+    has_deletion_delay: bool,
 }
 
 /// The stored files of one source, for the scrub.
@@ -74,11 +75,11 @@ impl Repositories {
             Layout::Shared => Some(SharedRepository::open(top.backend).map_err(unusable)?),
         };
         let owner = owner_of(&root).map_err(|error| unusable(error.into()))?;
-        Ok(Self { shared, owner, ..Self::per_source(root) })
+        Ok(Self { shared, owner, has_deletion_delay: settings.delete_after_s.is_some(), ..Self::per_source(root) })
     }
 
     pub(crate) const fn per_source(root: Storage) -> Self {
-        Self { root, shared: None, open: Mutex::new(BTreeMap::new()), owner: None }
+        Self { root, shared: None, open: Mutex::new(BTreeMap::new()), owner: None, has_deletion_delay: false }
     }
 
     /// Fails if the storage directory was unmounted, or taken over by another host, so that an empty mount point is
@@ -232,7 +233,11 @@ impl Stores for Repositories {
             open.insert(source, depot.clone());
             depot
         };
-        Stores::of(&depot, source, domain, profile)
+        Stores::of(&depot.keeping_replaced_files(self.has_deletion_delay), source, domain, profile)
+    }
+
+    fn has_hidden_files(&self) -> bool {
+        matches!(self.root, Storage::Store(_))
     }
 
     fn erase_hidden(&self, source: SourceId, domain: DomainId) -> Result<Deletion, BackendError> {

@@ -53,6 +53,10 @@ pub struct Settings {
     /// Sign receipts with a key of the FIPS profile. Can't change after enrolment. Default: `false`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fips: bool,
+    /// How long the depot keeps a file after any order to delete or replace it, in seconds or as a duration such as
+    /// `"7d"`. Only the time in which the depot runs counts. Default: no delay.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "input::seconds")]
+    pub delete_after_s: Option<u32>,
 }
 
 /// How a depot divides sources into repositories.
@@ -94,6 +98,7 @@ impl Settings {
             directory: None,
             layout: Layout::PerSource,
             fips: false,
+            delete_after_s: None,
         }
     }
 
@@ -123,6 +128,9 @@ impl settings::Settings for Settings {
     fn check(&self) -> Result<(), String> {
         if self.store.is_some() && self.directory.is_some() {
             return Err("`store` and `directory` are both set: remove one of them".to_owned());
+        }
+        if self.delete_after_s == Some(0) {
+            return Err("`delete_after_s` is 0: give a duration such as \"7d\", or remove the key".to_owned());
         }
         Ok(())
     }

@@ -26,6 +26,7 @@ use strongroom_proto::operators::v1::backup_part::Part;
 
 use super::coordinator_client::CoordinatorClient;
 use crate::backend::{BackendError, DirectoryBackend, Sequential, StateName, StateStore as _};
+use crate::delay::DeletionDelay;
 use crate::server::Refusal;
 
 /// The directory of the cluster state backups, relative to the depot's directory.
@@ -50,6 +51,7 @@ pub(super) async fn back_up_cluster_state(
     home: &Home,
     group: &Arc<CoordinatorClient>,
     free_bytes_min: u64,
+    delay: Option<&Arc<DeletionDelay>>,
     clock: &dyn Clock,
 ) {
     loop {
@@ -58,7 +60,7 @@ pub(super) async fn back_up_cluster_state(
         {
             continue;
         }
-        match take(&home.path().join(FOLDER), group, free_bytes_min).await {
+        match take(&home.path().join(FOLDER), group, free_bytes_min, delay.cloned()).await {
             Ok(state) => {
                 tracing::info!(%state, "stored a cluster state backup");
                 if let Err(error) = home.write(LAST_BACKUP_FILE, &clock.wall().0.to_string()) {
@@ -84,7 +86,12 @@ fn is_due(taken: Option<&str>, now: WallTime) -> bool {
     age.is_none_or(|age| Duration::from_micros(age) >= BACKUP_INTERVAL)
 }
 
-async fn take(folder: &Path, group: &CoordinatorClient, free_bytes_min: u64) -> Result<StateName, Refusal> {
+async fn take(
+    folder: &Path,
+    group: &CoordinatorClient,
+    free_bytes_min: u64,
+    delay: Option<Arc<DeletionDelay>>,
+) -> Result<StateName, Refusal> {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(folder).and_then(RealDisk::for_its_owner)?);
     let backups = BackupStore { backend: DirectoryBackend::new(Arc::clone(&disk)), disk, free_bytes_min };
     let mut arriving = backups.begin()?;
@@ -107,7 +114,7 @@ async fn take(folder: &Path, group: &CoordinatorClient, free_bytes_min: u64) -> 
     }
     arriving.sync()?;
     drop(arriving);
-    let kept = tokio::task::spawn_blocking(move || backups.keep()).await;
+    let kept = tokio::task::spawn_blocking(move || backups.keep(delay.as_deref())).await;
     kept.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "an internal error prevented storing the state backup")))
 }
 
@@ -134,7 +141,7 @@ impl BackupStore {
     }
 
     /// Gives the received backup its final name if it is complete, and removes the oldest backups beyond the limit.
-    fn keep(&self) -> Result<StateName, Refusal> {
+    fn keep(&self, delay: Option<&DeletionDelay>) -> Result<StateName, Refusal> {
         let file = self.disk.open_read(INCOMING_FILE)?;
         let read_at = |at, bytes: &mut [u8]| file.read_at(at, bytes).map_err(io::Error::other);
         let read = read_to_end(Sequential::new(file.len()?, read_at));
@@ -149,7 +156,10 @@ impl BackupStore {
         }
         let all = self.backend.list_states()?.items;
         let ours: Vec<StateName> = all.iter().map(|it| it.state).filter(|it| it.cluster == cluster).collect();
-        for old in ours.iter().take(ours.len().saturating_sub(BACKUPS_KEPT)) {
+        let outdated = || ours.iter().take(ours.len().saturating_sub(BACKUPS_KEPT));
+        let names: Vec<String> = outdated().map(ToString::to_string).collect();
+        let delayed = delay.map(|it| it.state_backups_to_keep(&names)).unwrap_or_default();
+        for old in outdated().filter(|it| !delayed.contains(&it.to_string())) {
             self.backend.drop_state(*old)?;
         }
         Ok(state)
@@ -175,7 +185,7 @@ mod tests {
         let mut arriving = backups.begin().unwrap();
         arriving.write_all(bytes).unwrap();
         arriving.sync().unwrap();
-        backups.keep()
+        backups.keep(None)
     }
 
     #[test]

@@ -240,6 +240,15 @@ impl PackArrival {
             drop(depot.backend().receive_pack(source, pack, 0));
             return Err(Refusal::new(Code::Damaged, format!("the data received for pack {pack} is a different pack")));
         }
+        let backend = depot.backend();
+        if depot.keeps_replaced_files()
+            && let Ok(stored) = backend.open_pack(pack)
+            && scrub_pack(backend.as_ref(), pack, None)?.is_none()
+            && identify(stored.as_ref())? != Some((source, root))
+        {
+            let what = format!("this depot has a deletion delay, and refuses to replace the intact pack {pack}");
+            return Err(Refusal::new(Code::Damaged, what));
+        }
         Ok(sink.commit_replacing()?)
     }
 

@@ -27,11 +27,13 @@ use strongroom_retention::order::{ExtendedOrder, Order, Report, Role};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot::error::TryRecvError;
 
+use super::delayed::DelayedCollector;
 use super::segments::JournalWriters;
 use super::segments::handover::Handovers;
 use super::{Refusal, Server, ServerContext, SourceInfo, beside};
 use crate::Depot;
 use crate::backend::{BackendError, Deletion, StoredPack};
+use crate::delay::{DeletionDelay, Scope};
 use crate::gc::{Collector, Swept};
 
 /// The maximum number of snapshots in one `release_copies` request, which makes the coordinator stop counting this
@@ -60,13 +62,6 @@ impl From<SourceOrder> for ExtendedSourceOrder {
     }
 }
 
-impl ExtendedSourceOrder {
-    /// How often the source's files are searched for garbage while its deletion order is unchanged.
-    pub(super) fn interval(&self) -> Duration {
-        Duration::from_millis((self.order.trash_ms / 4).clamp(1_000, 6 * HOUR_MS))
-    }
-}
-
 /// The in-memory state of garbage collection: the reads in progress, which block deletion, and what earlier passes
 /// found. It is lost on restart, so the waiting periods before deletion then begin again.
 #[derive(Default)]
@@ -76,6 +71,7 @@ pub(super) struct Collections {
     pub(super) journals: JournalWriters,
     pub(super) handovers: Handovers,
     pub(super) is_journal_scrub_due: AtomicBool,
+    pub(super) delay: Option<Arc<DeletionDelay>>,
 }
 
 #[derive(Default)]
@@ -104,6 +100,20 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Collections {
+    pub(super) fn with_delay(delay: Option<Arc<DeletionDelay>>) -> Self {
+        Self { delay, ..Self::default() }
+    }
+
+    pub(super) fn delayed<'a>(&'a self, collector: Collector<'a>) -> DelayedCollector<'a> {
+        DelayedCollector { collector, delay: self.delay.as_deref() }
+    }
+
+    /// How often a source's files are searched for garbage while its deletion order is unchanged.
+    pub(super) fn interval(&self, order: &Order) -> Duration {
+        let interval = Duration::from_millis((order.trash_ms / 4).clamp(1_000, 6 * HOUR_MS));
+        self.delay.as_ref().map_or(interval, |delay| delay.interval().min(interval))
+    }
+
     /// Makes the next garbage collection pass execute a source's deletion order again, even if the order is unchanged.
     pub(super) fn repeat(&self, source: SourceId) {
         locked(&self.progress).entry(source).or_default().finished = None;
@@ -178,7 +188,7 @@ impl Server {
             progress.keeps_manifests = !order.prunes_manifests;
             let is_surplus = progress.is_surplus(&order);
             let is_recent = |(version, role, at): (u64, Role, MonotonicTime)| {
-                (version, role) == (order.version, order.role) && now.since(at) < ordered.interval()
+                (version, role) == (order.version, order.role) && now.since(at) < self.collections.interval(&order)
             };
             if progress.finished.is_some_and(is_recent) {
                 return true;
@@ -292,6 +302,12 @@ impl Pass {
     /// Deletes the source's object versions that delete markers hide. In an object store, delete markers can make a
     /// whole repository seem absent while its data still exists.
     fn erase_hidden(&self) -> Result<Option<Swept>, Refusal> {
+        if let Some(delay) = self.collections.delay.as_ref().filter(|_| self.site.stores.has_hidden_files()) {
+            let hidden = [("hidden".to_owned(), 0)].into();
+            if let Some(ms) = delay.admit(self.ordered.source, Scope::WholeCopy, &hidden, |_| false)?.wait_ms {
+                return Ok(Some(Swept { locked_until: Some(delay.end_of(ms)), ..Swept::default() }));
+            }
+        }
         Ok(
             match self
                 .site
@@ -322,15 +338,17 @@ impl Pass {
             }
             self.with_progress(|progress| progress.renewed = order.lock_days_min.map(|_| now));
         }
-        collector
-            .sweep_and_prune(&garbage.collected, order, &mut || self.collections.is_unread(source))
-            .map_err(not_deleted)
+        let delayed = self.collections.delayed(collector);
+        delayed.expire_keyrings()?;
+        delayed.sweep(&garbage.collected, order, &mut || self.collections.is_unread(source))
     }
 
     fn remove(&self, depot: &Depot, mut may_stay: impl FnMut() -> bool) -> Result<Swept, Refusal> {
         let SourceOrder { source, ref welcome, ref order } = self.ordered;
         let collector = Collector { depot, source, signers: &welcome.signers() };
         let mut may_go_on = || may_stay() && self.collections.is_unused(source);
+        let delayed = self.collections.delayed(collector);
+        delayed.expire_keyrings()?;
         if order.role == Role::Surplus {
             if !may_go_on() {
                 return Ok(Swept { is_interrupted: true, ..Swept::default() });
@@ -339,14 +357,14 @@ impl Pass {
                 || !self.collections.handovers.is_complete(collector, welcome.signer.profile(), order.newest)?
             {
                 let garbage = collector.survey(&collector.packs()?, &order.tombstones.collected, 0)?;
-                return collector.sweep_and_prune(&garbage.collected, order, &mut may_go_on).map_err(not_deleted);
+                return delayed.sweep(&garbage.collected, order, &mut may_go_on);
             }
             let stored = depot.sequences(source)?.last().copied();
             if stored.is_some() || !collector.packs()?.is_empty() {
                 release_all(&self.site, &self.runtime, source, order.newest.max(stored.unwrap_or_default()))?;
             }
         }
-        collector.remove_all(order.role, &mut may_go_on).map_err(not_deleted)
+        delayed.remove_all(Scope::WholeCopy, order.role, &mut may_go_on)
     }
 
     /// Whether this depot has signed a receipt for a pack whose snapshot may still be committed.

@@ -43,6 +43,13 @@ impl Server {
             let is_whole = policies.iter().all(|it| it.welcome.domain != domain || it.welcome.keys.is_some());
             let failure = self.rewrite_keyrings(Arc::new(revision)).await.err().map(|refusal| refusal.code.number());
             let report = KeyReport { domain, revision: number, failure };
+            if self.delay().is_some() {
+                // The next garbage collection starts the wait for the keyrings that were replaced, and announces it.
+                policies
+                    .iter()
+                    .filter(|it| it.welcome.domain == domain)
+                    .for_each(|it| self.collections.repeat(it.source));
+            }
             is_done &= is_whole && self.site.group.report_keys(report).await.is_ok() && failure.is_none();
         }
         is_done

@@ -188,8 +188,7 @@ pub(super) fn change(
     source: Option<SourceId>,
     next: impl FnOnce(Option<&StoredKeyring>) -> Result<Option<Keyring>, Refusal>,
 ) -> Result<(), Refusal> {
-    let stripe = source.and_then(|source| STRIPES.get(usize::from(*source.0.first()?)));
-    let _own = stripe.map(locked);
+    let _own = source.and_then(stripe).map(locked);
     let _shared = depot.view().map(SourceView::lock_keyring).transpose()?;
     let before = StoredKeyring::read_files(depot).map_err(|error| match error {
         DepotError::Keyring(KeyringError::NotAKeyring | KeyringError::Damaged { .. }) => {
@@ -205,11 +204,50 @@ pub(super) fn change(
         tracing::warn!("a keyring and its spare differ");
     }
     match next(before.as_ref())? {
-        Some(keyring) if before.is_none_or(|kept| kept.files != KeyringState::Intact || kept.keyring != keyring) => {
+        Some(keyring) if before.as_ref().is_none_or(|it| it.files != KeyringState::Intact || it.keyring != keyring) => {
+            if let Some(before) = before.filter(|it| depot.keeps_replaced_files() && loses_keys(&it.keyring, &keyring))
+            {
+                let mut replaced = depot.replaced_keyrings()?;
+                replaced.extend((!replaced.contains(&before.keyring)).then_some(before.keyring));
+                depot.put_replaced_keyrings(&replaced)?;
+            }
             write(depot, keyring)
         }
         _ => Ok(()),
     }
+}
+
+fn stripe(source: SourceId) -> Option<&'static Mutex<()>> {
+    STRIPES.get(usize::from(*source.0.first()?))
+}
+
+/// Whether a key that could read a snapshot with `before` may be unable to with `after`.
+fn loses_keys(before: &Keyring, after: &Keyring) -> bool {
+    let lacks_signer = |source| before.signers(source).iter().any(|it| !after.signers(source).contains(it));
+    !before.keeps_wraps_in(after) || before.sources().any(lacks_signer)
+}
+
+/// Deletes some of the keyrings that the depot has kept after they were replaced.
+pub(super) fn delete_replaced(
+    depot: &Depot,
+    source: SourceId,
+    is_due: impl Fn(&Keyring) -> bool,
+) -> Result<(), Refusal> {
+    let _own = stripe(source).map(locked);
+    let _shared = depot.view().map(SourceView::lock_keyring).transpose()?;
+    let mut replaced = depot.replaced_keyrings()?;
+    replaced.retain(|it| !is_due(it));
+    Ok(depot.put_replaced_keyrings(&replaced)?)
+}
+
+/// The signing keys whose manifests and segments a depot with a deletion delay never overwrites. They come from its own
+/// keyrings, because the coordinator could make an intact file look corrupt by naming other keys.
+pub(super) fn protected_signers(depot: &Depot, source: SourceId) -> Result<Vec<VerifyingKey>, Refusal> {
+    if !depot.keeps_replaced_files() {
+        return Ok(Vec::new());
+    }
+    let keyrings = StoredKeyring::read(depot)?.map(|it| it.keyring).into_iter().chain(depot.replaced_keyrings()?);
+    Ok(keyrings.flat_map(|it| it.signers(source).to_vec()).collect())
 }
 
 fn write(depot: &Depot, keyring: Keyring) -> Result<(), Refusal> {

@@ -86,7 +86,7 @@ impl Maintenance {
         let mut next = Duration::MAX;
         for order in orders.inspect_err(|refusal| tracing::info!(%refusal, "failed to get orders")).unwrap_or_default()
         {
-            next = next.min(order.interval());
+            next = next.min(self.server.collections.interval(&order.order));
             if !self.server.execute_order(order).await {
                 next = next.min(RETRY);
             }

@@ -244,7 +244,15 @@ impl Replicator {
     /// Replaces a corrupt manifest with the committed one, if a peer can supply it.
     fn repair_manifest(&mut self, depot: &Depot, sequence: u64) -> Result<Option<VerifiedManifest>, Refusal> {
         let Some((manifest, bytes)) = self.find_manifest(sequence)? else { return Ok(None) };
-        depot.backend().repair_manifest(self.assignment.source, sequence, &bytes)?;
+        let (source, backend) = (self.assignment.source, depot.backend());
+        let protected = super::keyrings::protected_signers(depot, source)?;
+        let is_protected =
+            |stored: Vec<u8>| stored != bytes && verify_manifest(&protected, (source, sequence), &stored).is_ok();
+        if !protected.is_empty() && backend.read_manifest(source, sequence).is_ok_and(is_protected) {
+            tracing::error!(%source, sequence, "this depot has a deletion delay, and refuses to replace an intact manifest");
+            return Ok(None);
+        }
+        backend.repair_manifest(source, sequence, &bytes)?;
         Ok(Some(manifest))
     }
 

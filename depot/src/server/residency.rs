@@ -23,8 +23,9 @@ use strongroom_retention::order::Role as CopyRole;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::collection::{locked, not_deleted, release_all};
+use super::collection::{locked, release_all};
 use super::{Refusal, Server, SourceInfo};
+use crate::delay::{DeletionDelay, Scope};
 use crate::gc::{Collector, Swept};
 
 /// The delay before retrying the failed removal of a copy that the residency policy forbids.
@@ -112,7 +113,7 @@ impl Server {
     /// Applies a source's residency policy: removes this depot's copy if the policy forbids it, and sends an inventory
     /// if one is due. Returns `false` if the call should be repeated soon.
     pub async fn follow_policy(&self, policy: SourcePolicy) -> bool {
-        let SourcePolicy { source, directive, .. } = policy;
+        let SourcePolicy { source, mut directive, .. } = policy;
         let local = match self.policies.update(source, policy.welcome.policy.as_ref()) {
             Ok(local) => local,
             Err(error) => {
@@ -122,6 +123,13 @@ impl Server {
         };
         self.report_check(&policy, &local).await;
         let (now, last) = (self.site.clock.monotonic(), locked(&self.examined.0).get(&source).copied());
+        if let Some(delay) = self.delay() {
+            // The inventory is how the cluster learns of the delay, which may be new since the last one.
+            directive.is_due |= directive.is_listed && last.is_none();
+            if local.own_storage(self.site.id).is_allowed() {
+                delay.cancel(source, Scope::ForbiddenCopy);
+            }
+        }
         let last = last.filter(|it| it.was_allowed == directive.is_allowed);
         let retry_at = last.and_then(|it| it.retry_at).filter(|at| *at > now);
         let removes = directive.may_remove && retry_at.is_none() && !local.own_storage(self.site.id).is_allowed();
@@ -132,7 +140,9 @@ impl Server {
         if !(removes || directive.is_due || is_unknown) {
             return true;
         }
-        let examined = self.examine(policy, removes, last.and_then(|it| it.locked_until)).await;
+        let delayed_until = self.delay().filter(|_| directive.is_allowed).map(DeletionDelay::earliest_deletion);
+        let known_lock = delayed_until.or_else(|| last?.locked_until);
+        let examined = self.examine(SourcePolicy { directive, ..policy }, removes, known_lock).await;
         let locked_until = examined.as_ref().ok().and_then(|inventory| inventory.locked_until);
         let retry_at = match &examined {
             Ok(inventory) if removes => (!inventory.is_empty()).then(|| {
@@ -185,7 +195,7 @@ impl Server {
     }
 
     /// Removes this depot's copy of the source if `removes` is set, and then sends an inventory. `known_lock` is the
-    /// expiry of an Object Lock that blocked an earlier removal.
+    /// end of the deletion delay, or of an Object Lock that blocked an earlier removal.
     async fn examine(
         &self,
         policy: SourcePolicy,
@@ -207,7 +217,7 @@ impl Server {
                     && collections.handovers.is_complete(collector, welcome.signer.profile(), directive.newest)?
                 {
                     release_all(&site, &runtime, source, directive.newest)?;
-                    collector.remove_all(CopyRole::Erased, &mut may_go_on).map_err(not_deleted)?
+                    collections.delayed(collector).remove_all(Scope::ForbiddenCopy, CopyRole::Erased, &mut may_go_on)?
                 } else {
                     Swept { is_interrupted: true, ..Swept::default() }
                 };
@@ -217,10 +227,9 @@ impl Server {
                 if swept.is_interrupted { Err(busy()) } else { Ok(swept.locked_until) }
             };
             let outcome = if removes { remove() } else { Ok(known_lock) };
-            Ok((
-                Inventory { locked_until: outcome.clone().unwrap_or_default(), ..collector.inventory()? },
-                outcome.map(drop),
-            ))
+            let inventory = collector.inventory()?;
+            let locked_until = outcome.clone().unwrap_or_default().filter(|_| !inventory.is_empty());
+            Ok((Inventory { locked_until, ..inventory }, outcome.map(drop)))
         });
         let (inventory, outcome): (Inventory, Result<(), Refusal>) = looked.await?;
         let is_news =

@@ -251,7 +251,8 @@ impl SegmentStore {
         self.reserve(len)?;
         if !backend.put_segment(source, name, bytes)? {
             let stored = backend.read_segment(source, name)?.unwrap_or_default();
-            if Segment::verify(&stored, &self.welcome.signers()).is_ok_and(|it| SegmentName::of(it.head()) == name) {
+            let signers = [self.welcome.signers(), super::keyrings::protected_signers(&self.depot, source)?].concat();
+            if Segment::verify(&stored, &signers).is_ok_and(|it| SegmentName::of(it.head()) == name) {
                 return Err(Refusal::new(Code::Damaged, format!("{name} already exists with different contents")));
             }
             tracing::warn!(%source, %name, "a corrupt journal segment is replaced with an intact copy");

@@ -93,5 +93,7 @@ fn cluster(client: &Client, room: Option<&Room>) -> Result<Vec<Check>, Failure> 
     }
     let recovery = super::recovery::all(client, &overview, &reachable);
     checks.extend(recovery.unwrap_or_else(|it| vec![Check::warning("recovery", it.chain().join(": "), it.next())]));
+    let exposure = super::exposure::all(client, &overview);
+    checks.extend(exposure.unwrap_or_else(|it| vec![Check::warning("exposure", it.chain().join(": "), it.next())]));
     Ok(checks)
 }

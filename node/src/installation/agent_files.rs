@@ -81,6 +81,11 @@ impl AgentFiles for LocalAgentFiles {
             .attempt(|| format!("can't read this host's spool of source {source}"))
     }
 
+    fn unconfirmed_segments(&self, agent: &AgentFolder, source: SourceId) -> Result<usize, Failure> {
+        spool::unconfirmed_segments(agent.disk().as_ref(), source)
+            .attempt(|| format!("can't read this host's spool of source {source}"))
+    }
+
     fn discard_spool(&self, agent: &AgentFolder, source: SourceId) -> Result<(), Failure> {
         spool::discard(agent.disk(), source).attempt(|| format!("can't empty this host's spool of source {source}"))
     }

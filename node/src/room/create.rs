@@ -7,7 +7,7 @@ use std::sync::Arc;
 use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
-use strongroom_core::id::{DomainId, SourceId};
+use strongroom_core::id::SourceId;
 use strongroom_core::seal::{KeyService, Keyring, PassphraseCost, Recovery};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
@@ -121,9 +121,8 @@ impl NewRoom {
     /// Creates the key file, or stores the provider's URL, and creates a keyring for it.
     fn new_keyring(&self, disk: &Arc<dyn Disk>, root: &Path, client: &Client) -> Result<Keyring, Failure> {
         let (entropy, what) = (&client.entropy, || format!("can't create a room in {}", root.display()));
-        let domain = DomainId(random_array(entropy.as_ref()).attempt(what)?);
         let domain_keyring = |service: &dyn KeyService| {
-            keys::new_keyring(client, self.profile, domain, &[Recovery { jurisdiction: &self.jurisdiction, service }])
+            keys::new_domain(client, self.profile, &[Recovery { jurisdiction: &self.jurisdiction, service }])
         };
         let keyring = if let Some(url) = &self.provider {
             // A URL that is refused may contain a credential, so it is stored only after it has worked.

@@ -99,7 +99,11 @@ impl Room {
     pub(crate) fn trusted_keyring(&self) -> Result<Keyring, Failure> {
         let damaged = |what| Failure::new(Code::Damaged, what).advise(RESTORE_KEYRING);
         match self.depot().read_keyring().attempt(|| "can't read the room's keyring")? {
-            Some(keyring) if keyring.continues(&self.settings().epoch) => Ok(keyring),
+            Some(keyring)
+                if keyring.domain() == self.settings().domain && keyring.continues(&self.settings().epoch) =>
+            {
+                Ok(keyring)
+            }
             Some(_) => Err(damaged("the depot's keyring has another public key than the room's settings")),
             None => Err(damaged("the depot has lost its keyring")),
         }

@@ -33,6 +33,8 @@ pub struct NewStore<'a> {
     pub location: &'a str,
     /// Where it is; the room's jurisdiction by default.
     pub jurisdiction: Option<&'a str>,
+    /// How long it keeps a file after an order to delete it.
+    pub delete_after_s: Option<u32>,
 }
 
 /// A store that was added, or would be.
@@ -44,6 +46,8 @@ pub struct StoreAddition {
     pub location: String,
     /// Its jurisdiction.
     pub jurisdiction: String,
+    /// How long it keeps a file after an order to delete it.
+    pub delete_after_ms: Option<u64>,
     /// The changes of policies that give the sources a copy there.
     pub copies: Vec<CopiesChange>,
     /// Whether the store was added; false for a plan.
@@ -70,14 +74,22 @@ impl StoreAddition {
         let region = if jurisdiction == settings.jurisdiction { &settings.region } else { new.name };
         let (name, opened) = (new.name.to_owned(), Store::open(new.location)?);
         let place = DepotPlace { name: name.clone(), site: name.clone(), region: region.to_owned(), jurisdiction };
-        let store = FurtherStore { location: opened.location().to_owned(), place };
+        let mut store =
+            FurtherStore { location: opened.location().to_owned(), delete_after_s: new.delete_after_s, place };
 
         let mut coordinator = Coordinator::look(client)?;
         let known = depots::depots(&mut coordinator)?;
         let (region, jurisdiction) = (store.place.region.clone(), store.place.jurisdiction.clone());
         let site = NewSite { name: name.clone(), region, jurisdiction: Some(jurisdiction.clone()), covers: Vec::new() };
         let others = FurtherStore::all(&root);
-        if !others.contains(&store) {
+        if let Some(same) = others.iter().find(|it| (&it.location, &it.place) == (&store.location, &store.place)) {
+            if new.delete_after_s.is_some_and(|it| Some(it) != same.deletion_delay(&root)) {
+                let file = same.home(&root).join(if same.is_enrolled(&root) { "config.toml" } else { super::FILE });
+                return Err(Failure::new(Code::Usage, format!("the depot {name} already exists, with another delay"))
+                    .advise(format!("Set delete_after_s in {}, and restart `strongroom up`.", file.display())));
+            }
+            store.clone_from(same);
+        } else {
             let names = known.iter().map(|it| &it.name).chain(others.iter().map(|it| &it.place.name));
             if names.into_iter().any(|it| *it == name) {
                 return Err(Failure::new(Code::Usage, format!("a depot {name} already exists"))
@@ -93,8 +105,9 @@ impl StoreAddition {
         let all: std::collections::BTreeSet<_> =
             in_use.chain(others.iter().map(|it| &it.place.name)).chain([&name]).collect();
         let copies = CopiesChange::plan(client, &steps, &name, all.len())?;
+        let delete_after_ms = store.deletion_delay(&root).map(|it| u64::from(it) * 1_000);
         let (location, plan) = (store.location.clone(), Plan { root, settings, store, steps });
-        Ok(Self { name, location, jurisdiction, copies, done: false, copies_raised: false, plan })
+        Ok(Self { name, location, jurisdiction, delete_after_ms, copies, done: false, copies_raised: false, plan })
     }
 
     /// Adds the store. If `up` is running, waits until it has started the store's depot.

@@ -187,6 +187,7 @@ impl ServedStore {
         let capacity = store.directory().and_then(|_| store.storage().free_bytes()).unwrap_or(STORE_CAPACITY);
         let mut settings = depot::Settings::new(self.store.place.name.clone(), addresses, capacity, own.members);
         (settings.layout, settings.fips, settings.free_bytes_min) = (depot::Layout::Shared, own.fips, FREE_BYTES_MIN);
+        settings.delete_after_s = self.store.delete_after_s;
         match store.directory() {
             Some(directory) => settings.directory = Some(directory.to_owned()),
             None => settings.store = Some(store.location().to_owned()),

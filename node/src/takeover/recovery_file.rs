@@ -143,7 +143,7 @@ impl Target {
 /// A store's keyring, if it has the public key that the room's settings pin.
 fn stored_keyring(store: &Store, settings: &Settings) -> Option<Keyring> {
     let depot = Depot::open(DepotStorage::in_store(store).ok()?.backend).ok()?;
-    depot.read_keyring().ok()?.filter(|it| it.continues(&settings.epoch))
+    depot.read_keyring().ok()?.filter(|it| it.domain() == settings.domain && it.continues(&settings.epoch))
 }
 
 /// What the recovery file holds of this host's own files.

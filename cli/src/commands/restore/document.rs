@@ -118,7 +118,7 @@ struct Field {
 }
 
 impl Record {
-    fn new(about: &Subject, plan: &Plan, record: &PlannedRecord, name: Option<String>, to: &str) -> Self {
+    fn new(about: &Subject, plan: &Plan, record: &PlannedRecord, name: Option<String>, to: &str, reveal: bool) -> Self {
         let conflict = |conflict: &Conflict| ConflictDocument {
             kind: conflict.word(),
             message: conflict.sentence(),
@@ -143,17 +143,25 @@ impl Record {
             },
             relinked: record.triple.origin == Origin::Relinked,
             conflicts: record.conflicts.iter().map(conflict).collect(),
-            fields: plan.fields(&record.triple).into_iter().map(field).collect(),
+            fields: about.fields(plan, &record.triple, reveal).into_iter().map(field).collect(),
         }
     }
 }
 
 /// Prints a plan for programs. Here and below, `to` is the shell words that name the target in suggested commands.
-pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan, to: &str, revert: Option<RevertRange>) {
+pub(super) fn plan_document(
+    app: &crate::app::App,
+    about: &Subject,
+    plan: &Plan,
+    to: &str,
+    revert: Option<RevertRange>,
+) {
+    let output = &app.output;
     if !output.is_json() {
         return;
     }
-    let counts = Counts::of(plan);
+    let (counts, reveal) =
+        (Counts::of(plan), strongroom_operations::read::secret_columns::reveals_in_plan(app, about, plan));
     output.document(
         Schema::RestorePlan,
         &PlanDocument {
@@ -176,7 +184,7 @@ pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan, to: &
                 .records
                 .iter()
                 .zip(about.names(plan))
-                .map(|(record, name)| Record::new(about, plan, record, name, to))
+                .map(|(record, name)| Record::new(about, plan, record, name, to, reveal))
                 .collect(),
             after_restore: about.recovery(plan).after_restore,
             findings: &plan.findings,

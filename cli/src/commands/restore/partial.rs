@@ -116,7 +116,7 @@ pub(super) fn approve(options: &Restore, app: &App, subject: &Subject, plan: &Pl
         document::show_left_alone(output, plan);
     }
     if options.plan {
-        document::plan_document(output, subject, plan, to, None);
+        document::plan_document(app, subject, plan, to, None);
         return Ok(false);
     }
     require_possible(plan)?;

@@ -7,11 +7,12 @@ use strongroom_backup::repair::partial::Plan;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::read::events::EventRequest;
+use strongroom_operations::read::secret_columns::reveals_in_plan;
 use strongroom_operations::restore::freeze::Freeze;
 use strongroom_operations::restore::revert::{
     RevertRange, RevertRequest, Scope, require_complete_with, revert_changes,
 };
-use strongroom_operations::restore::summary::{by_class, list_fields};
+use strongroom_operations::restore::summary::{by_class, write_fields};
 use strongroom_operations::restore::{Destination, Subject, require_possible};
 use strongroom_report::csv;
 
@@ -69,7 +70,7 @@ fn revert_in(options: &Revert, app: &App, to: Destination<'_>) -> Result<Exit, F
             require_possible(plan).and_then(|()| require_complete_with(subject, plan, request.on_conflict, to)).err(),
         );
         let mut hooks = options.freeze.then(|| Freeze::prepare(app, &[&subject.source])).transpose()?;
-        let is_approved = approve(options, &app.output, range, subject, plan, to)?;
+        let is_approved = approve(options, app, range, subject, plan, to)?;
         hooks.as_mut().filter(|_| is_approved).map(Freeze::start).transpose()?;
         freeze.set(hooks);
         Ok(is_approved)
@@ -82,17 +83,18 @@ fn revert_in(options: &Revert, app: &App, to: Destination<'_>) -> Result<Exit, F
 
 fn approve(
     options: &Revert,
-    output: &Output,
+    app: &App,
     range: RevertRange,
     subject: &Subject,
     plan: &Plan,
     to: &str,
 ) -> Result<bool, Failure> {
+    let output = &app.output;
     if options.csv {
         for finding in &plan.findings {
             output.note(text::shown(&format!("{}: {}", finding.subject, finding.message)));
         }
-        let error = write_csv(subject, plan).err().filter(|error| error.kind() != ErrorKind::BrokenPipe);
+        let error = write_csv(app, subject, plan).err().filter(|error| error.kind() != ErrorKind::BrokenPipe);
         return error
             .map_or(Ok(false), |error| Err(Failure::because(Code::VolumeFailed, "can't write the plan", error)));
     }
@@ -103,7 +105,7 @@ fn approve(
         }
     }
     if options.plan {
-        document::plan_document(output, subject, plan, to, Some(range));
+        document::plan_document(app, subject, plan, to, Some(range));
         return Ok(false);
     }
     require_possible(plan)?;
@@ -154,8 +156,8 @@ fn show_plan(output: &Output, range: RevertRange, subject: &Subject, plan: &Plan
     }
 }
 
-fn write_csv(subject: &Subject, plan: &Plan) -> std::io::Result<()> {
+fn write_csv(app: &App, subject: &Subject, plan: &Plan) -> std::io::Result<()> {
     let mut out = BufWriter::new(stdout_sink());
-    list_fields(subject, plan, |row| out.write_all(csv::line(row).as_bytes()))?;
+    write_fields(subject, plan, reveals_in_plan(app, subject, plan), |row| out.write_all(csv::line(row).as_bytes()))?;
     out.flush()
 }

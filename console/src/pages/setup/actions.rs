@@ -142,8 +142,10 @@ pub(super) fn add_store(context: &Context<'_>, client: &Client) -> Result<Markup
             .advise("Give a directory such as /mnt/nas/strongroom, or a bucket such as s3://backups/cmdb."));
     }
     let (country, client) = (context.typed("store_country"), &client.for_one_command());
-    let mut addition =
-        StoreAddition::plan(client, NewStore { name: &name, location: &location, jurisdiction: country.as_deref() })?;
+    let mut addition = StoreAddition::plan(
+        client,
+        NewStore { name: &name, location: &location, jurisdiction: country.as_deref(), delete_after_s: None },
+    )?;
     addition.apply(client)?;
     context.field("copies").map(|_| addition.raise_copies(client)).transpose()?;
     Ok(

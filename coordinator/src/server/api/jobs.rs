@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use strongroom_core::id::{AgentId, SourceId};
-use strongroom_model::agent_tasks::{PendingAgents, PendingTask};
+use strongroom_model::agent_tasks::PendingTask;
+use strongroom_model::former_agents::Unconfirmed;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::{Failure, JobKind, JobRequest};
 use strongroom_proto::operators::v1::{AgentUnavailable, ask_agent_reply};
@@ -14,33 +15,38 @@ use crate::server::agents::AgentLinks;
 use crate::server::engine::Engine;
 use crate::server::failure::{rejected, unreadable};
 use crate::server::requests::fixed;
-use crate::state::{agent_tasks, query};
+use crate::state::{agent_tasks, former_agents, query};
 
 /// Timeout for an agent's response. An agent responds within a second even if the job is still running.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum total size of the tags, profile and name in one request.
 const TEXT_BYTES_MAX: usize = 16 * 1024;
 
-/// Returns the key switches and erasures that agents have not confirmed yet, for the sources that the caller may see.
+/// Returns the key switches, erasures and deletions of caches that agents have not confirmed yet, for the sources that the caller may see.
 /// Also asks those agents to fetch their tasks now.
-pub(super) async fn pending(
-    engine: &Engine,
-    agents: &AgentLinks,
-    peer: PeerIdentity,
-) -> Result<PendingAgents, Failure> {
+pub(super) async fn pending(engine: &Engine, agents: &AgentLinks, peer: PeerIdentity) -> Result<Unconfirmed, Failure> {
     let caller = peer.clone();
-    let pending = access::read(engine, peer, "status.show", move |rows| {
+    let Unconfirmed { pending, former } = access::read(engine, peer, "status.show", move |rows| {
         let mut pending = agent_tasks::pending(rows).map_err(|error| unreadable(&error))?;
         let is_visible = |it: &PendingTask| access::is_in_scope(rows, &caller, it.source).unwrap_or_default();
         pending.switches.retain(is_visible);
         pending.erasures.retain(is_visible);
-        Ok(pending)
+        let mut former = former_agents::pending(rows).map_err(|error| unreadable(&error))?;
+        former.retain(|it| access::is_in_scope(rows, &caller, it.source).unwrap_or_default());
+        Ok(Unconfirmed { pending, former })
     })
     .await?;
-    for agent in pending.switches.iter().chain(&pending.erasures).map(|it| it.agent).collect::<BTreeSet<_>>() {
+    for agent in pending
+        .switches
+        .iter()
+        .chain(&pending.erasures)
+        .map(|it| it.agent)
+        .chain(former.iter().map(|it| it.agent))
+        .collect::<BTreeSet<_>>()
+    {
         drop(agents.call(agent, JobRequest { kind: JobKind::Sync.into(), ..JobRequest::default() }));
     }
-    Ok(pending)
+    Ok(Unconfirmed { pending, former })
 }
 
 /// Relays an operator's job request to the source's agent. Jobs that put load on the source need the same permission as

@@ -109,6 +109,8 @@ tags! {
     AGENT_EPOCHS = 248;
     AGENT_ERASURES = 249;
     SHORTENED_RETENTIONS = 250;
+    GUARD_GENERATION = 251;
+    FORMER_AGENTS = 252;
 }
 
 /// Declares tables: name, tag, key and value.

@@ -33,6 +33,10 @@ pub const MOVES_MAX: usize = 256;
 tables! {
     /// The sources that have moved, or are moving.
     Moves = MOVES: SourceId => MoveRow;
+    /// The agents that a source has left, each with whether it has confirmed that it has no records of the source. The
+    /// latest one may be missing, if the source moved at a lower feature level.
+    #[doc(hidden)]
+    FormerAgents = FORMER_AGENTS: SourceId => std::collections::BTreeMap<AgentId, bool>;
 }
 
 /// The history of a source's moves between agents.
@@ -167,7 +171,15 @@ impl Effect for MoveSource {
             MoveStep::Adopt { signer, host_group } => {
                 let waiting = waiting?;
                 row.former_signers.push(std::mem::replace(&mut source.facts.signer, signer.clone()));
-                row.former_agent = Some(waiting.from);
+                let earlier = row.former_agent.replace(waiting.from);
+                if cx.has_level(strongroom_core::features::FeatureLevel::CONTROLS)? {
+                    let mut agents = cx.change.get::<FormerAgents>(&self.source)?.unwrap_or_default();
+                    if let Some(earlier) = earlier {
+                        agents.entry(earlier).or_default();
+                    }
+                    agents.insert(waiting.from, false);
+                    cx.put::<FormerAgents>(&self.source, &agents)?;
+                }
                 (source.facts.host_group, source.is_disabled) = (*host_group, waiting.was_disabled);
                 Some(CurrentMove { is_adopted: true, ..waiting })
             }

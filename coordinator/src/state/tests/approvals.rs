@@ -1,6 +1,7 @@
 //! Approvals and one-time passwords.
 
 mod governance;
+mod harmless;
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,10 @@
-//! Hides the values of secret columns in output for people.
+//! Decides which values a reader does not see: those that a profile marks, and those whose name or form is that of a
+//! credential. A profile that lists a class's secret columns, even none, turns the recognition by name off for that class.
 
-use strongroom_core::profile::{Profile, Role};
-use strongroom_masking::{Mark, Marked, Marks};
+use strongroom_connector::source::{Finding, SourceClass};
+use strongroom_core::profile::{Profile, Role, names_class};
+use strongroom_core::record::ClassSchema;
+use strongroom_masking::{Mark, Marked, Marks, is_credential_name, without_credentials};
 
 pub use crate::snapshot::view::HIDDEN;
 use crate::snapshot::view::{FieldValue, Fields};
@@ -16,6 +19,8 @@ pub struct ClassSecrets {
     marks: Vec<Marks>,
     /// In a change log, which copies whole records as JSON: the secret columns of all classes.
     copied: Vec<String>,
+    /// Whether a profile lists its secret columns.
+    is_listed: bool,
 }
 
 impl SecretColumns {
@@ -52,9 +57,29 @@ impl ClassSecrets {
     pub fn new(profiles: &[Profile], class: &str) -> Self {
         let logging = profiles.iter().filter(|it| it.facts(class).role == Role::History);
         Self {
-            marks: profiles.iter().map(|profile| Marks::of(profile, class)).collect(),
+            // Without a profile, the members of JSON documents are still recognised.
+            marks: profiles
+                .iter()
+                .map(|it| Marks::for_readers(it, class))
+                .chain(profiles.is_empty().then(Marks::default))
+                .collect(),
+            is_listed: profiles
+                .iter()
+                .flat_map(|it| &it.classes)
+                .any(|(name, it)| it.secret.is_some() && names_class(name, class)),
             copied: logging.flat_map(|it| it.classes.values()).filter_map(|it| it.secret.clone()).flatten().collect(),
         }
+    }
+
+    /// The columns that are hidden only because of their names.
+    #[doc(hidden)]
+    pub fn recognised<'s>(&self, schema: &'s ClassSchema) -> impl Iterator<Item = &'s str> {
+        let is_text = |it: &&strongroom_core::record::Column| {
+            !["bool", "int"].iter().any(|word| it.source_type.to_lowercase().contains(word))
+        };
+        let is_marked = |name: &str| self.marks.iter().any(|it| it.touches(Mark::Secret, name));
+        let names = schema.columns.iter().filter(is_text).map(|it| it.name.as_str());
+        names.filter(move |name| !self.is_listed && is_credential_name(name) && !is_marked(name))
     }
 
     /// Marks the secrets of a record for [`Fields::shown`].
@@ -86,7 +111,14 @@ impl ClassSecrets {
             }
             hidden = marks.replace(Mark::Secret, column, current, row, &|_| HIDDEN.to_owned()).or(hidden);
         }
-        self.without_copies(hidden.as_ref().unwrap_or(&text)).or(hidden).map(FieldValue::Text)
+        let hidden = self.without_copies(hidden.as_ref().unwrap_or(&text)).or(hidden);
+        let is_named = !self.is_listed && value.to_json().is_string() && is_credential_name(column);
+        // The marks have searched a JSON document member by member.
+        let is_searched =
+            !is_named && text.starts_with(['{', '[']) && crate::snapshot::values::json_tree(&text).is_some();
+        let recognised =
+            (!is_searched).then(|| without_credentials(hidden.as_ref().unwrap_or(&text), is_named, HIDDEN));
+        recognised.flatten().or(hidden).map(FieldValue::Text)
     }
 
     fn without_copies(&self, text: &str) -> Option<String> {
@@ -99,6 +131,25 @@ impl ClassSecrets {
         }
         is_changed.then(|| document.to_string())
     }
+}
+
+/// The note of a first backup that names the columns which are hidden because of their names.
+pub(crate) fn recognition(profile: Option<&Profile>, classes: &[SourceClass]) -> Option<Finding> {
+    const NAMED_MAX: usize = 12;
+    let mut columns = Vec::new();
+    for schema in classes.iter().map(|it| &it.schema) {
+        let secrets = ClassSecrets::new(profile.map(std::slice::from_ref).unwrap_or_default(), &schema.name);
+        columns.extend(secrets.recognised(schema).map(|name| format!("{}.{name}", schema.name)));
+    }
+    let more =
+        if columns.len() > NAMED_MAX { format!(" and {} more", columns.len() - NAMED_MAX) } else { String::new() };
+    columns.truncate(NAMED_MAX);
+    let message = format!(
+        "readers don't see {}{more}, whose names are those of credentials. To correct that, list each class's \
+         `secret` columns in a profile",
+        columns.join(", ")
+    );
+    (!columns.is_empty()).then(|| Finding::note("secrets", message))
 }
 
 /// A value as text; `None` if it is NULL or empty.

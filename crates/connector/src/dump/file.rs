@@ -123,7 +123,17 @@ impl Lines {
     /// The next line, with its line feed.
     pub fn read(&mut self) -> Result<Option<Vec<u8>>, SourceError> {
         let mut line = Vec::new();
-        if self.reader.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line).map_err(unusable)? == 0 {
+        while !line.ends_with(b"\n") && (line.len() as u64) < LINE_BYTES_MAX {
+            // Left to itself, the buffer would double past the limit, and a failed allocation would abort the process.
+            let more = line.len().clamp(256, 64 << 20);
+            line.try_reserve_exact(more)
+                .map_err(|_| unusable(format!("line {} is too long for this host's memory", self.number + 1)))?;
+            let limit = (more as u64).min(LINE_BYTES_MAX - line.len() as u64);
+            if self.reader.by_ref().take(limit).read_until(b'\n', &mut line).map_err(unusable)? == 0 {
+                break;
+            }
+        }
+        if line.is_empty() {
             return self.finish().map(|()| None);
         }
         self.number += 1;

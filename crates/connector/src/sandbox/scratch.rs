@@ -1,11 +1,12 @@
 //! A private directory with a server in it. Both are removed at the end, even if this process is killed.
 //!
 //! A small shell process waits on a pipe. If the pipe closes before the directory was removed, it stops the server and
-//! removes the directory, so decrypted data is not left behind.
+//! removes the directory, so decrypted data is not left behind. If both end together, as in a power cut, the directory's lock
+//! is free, and the next sandbox in the same place removes it.
 
 use std::fs::{DirBuilder, File};
 use std::io::Write as _;
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -25,6 +26,9 @@ chmod -R u+rwx -- "$1"; rm -rf -- "$1""#;
 /// The user and group `nobody`, as which servers run if this process is root.
 const NOBODY: u32 = 65_534;
 
+const PREFIX: &str = "strongroom-drill-";
+/// Locked for as long as the sandbox is in use.
+const LOCK: &str = "sandbox.lock";
 const LOG: &str = "server.log";
 const LOG_LINES_SHOWN: usize = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -57,6 +61,7 @@ pub struct Scratch {
     server: Option<(Child, StopSignal)>,
     /// The user and group of its programs if this process is root.
     owner: (u32, u32),
+    _lock: File,
 }
 
 impl Scratch {
@@ -66,12 +71,14 @@ impl Scratch {
             failed(parent.display(), format!("can't create a sandbox directory: {error}"))
                 .advise("Name a writable directory with enough space: --sandbox-dir, or `directory` in the playbook.")
         };
-        let path = parent.canonicalize().map_err(unusable)?.join(format!("strongroom-drill-{token}"));
+        let path = parent.canonicalize().map_err(unusable)?.join(format!("{PREFIX}{token}"));
+        remove_abandoned(parent);
         let mut guard = Command::new("/bin/sh");
         guard.args(["-c", GUARD, "strongroom-drill-guard"]).arg(&path).current_dir("/").process_group(0);
         DirBuilder::new().mode(0o700).create(&path).map_err(unusable)?;
+        let lock = lock(&path).map_err(unusable).inspect_err(|_| drop(remove_tree(&path)))?;
         match guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn() {
-            Ok(guard) => Ok(Self { path, guard, server: None, owner: (NOBODY, NOBODY) }),
+            Ok(guard) => Ok(Self { path, guard, server: None, owner: (NOBODY, NOBODY), _lock: lock }),
             Err(error) => remove_tree(&path).and(Err(failed("/bin/sh", error))),
         }
     }
@@ -153,6 +160,35 @@ impl Scratch {
         // The guard must not signal a process id that has been released.
         drop(self.guard.stdin.as_mut().map(|input| input.write_all(b"\n")));
         remove_tree(&self.path)
+    }
+}
+
+/// The lock file gets its name only when it is held.
+fn lock(directory: &Path) -> std::io::Result<File> {
+    let unnamed = directory.join(format!("{LOCK}.new"));
+    let file = File::create_new(&unnamed)?;
+    file.lock()?;
+    std::fs::rename(unnamed, directory.join(LOCK)).map(|()| file)
+}
+
+/// The sandboxes of this user in a directory whose processes have ended without removing them.
+#[doc(hidden)]
+pub fn abandoned(parent: &Path) -> Vec<PathBuf> {
+    let is_abandoned = |entry: &std::fs::DirEntry| {
+        let lock = entry.path().join(LOCK);
+        entry.file_name().to_string_lossy().starts_with(PREFIX)
+            && entry.file_type().is_ok_and(|it| it.is_dir())
+            && lock.symlink_metadata().is_ok_and(|it| it.is_file() && it.uid() == geteuid().as_raw())
+            && File::open(&lock).is_ok_and(|it| it.try_lock().is_ok())
+    };
+    std::fs::read_dir(parent).into_iter().flatten().flatten().filter(is_abandoned).map(|it| it.path()).collect()
+}
+
+/// Removes them. `doctor` reports one that stays.
+#[doc(hidden)]
+pub fn remove_abandoned(parent: &Path) {
+    for path in abandoned(parent) {
+        drop(remove_tree(&path));
     }
 }
 

@@ -169,19 +169,44 @@ impl Keyring {
         Ok(keyring)
     }
 
+    /// Creates the keyring of a new domain, and chooses the domain's id. That of a FIPS domain identifies its root key.
+    #[doc(hidden)]
+    pub fn create_domain(
+        profile: CipherSuite,
+        recoveries: &[Recovery<'_>],
+        entropy: &dyn Entropy,
+    ) -> Result<Self, KeyringError> {
+        let private = EpochPrivateKey::generate(profile, EpochNumber(1), entropy)?;
+        let domain = match profile {
+            CipherSuite::Fips => super::possession::domain_of(&private)?,
+            CipherSuite::Blake3 => DomainId(crate::entropy::random_array(entropy).map_err(SealError::from)?),
+        };
+        let mut keyring =
+            Self { profile, domain, epochs: Vec::new(), sources: Vec::new(), signature: None, succession: None };
+        keyring.add_epoch(&private, recoveries)?;
+        Ok(keyring)
+    }
+
     /// Adds an epoch, under which all new packs are encrypted. Old packs stay readable.
     pub fn rotate(
         &mut self,
         recoveries: &[Recovery<'_>],
         entropy: &dyn Entropy,
     ) -> Result<EpochPublicKey, KeyringError> {
+        if self.is_certified() && !recoveries.is_empty() {
+            return Err(KeyringError::Damaged { what: "an epoch without a certificate" });
+        }
+        self.add_epoch(&self.next_epoch(entropy)?, recoveries)
+    }
+
+    fn add_epoch(
+        &mut self,
+        private: &EpochPrivateKey,
+        recoveries: &[Recovery<'_>],
+    ) -> Result<EpochPublicKey, KeyringError> {
         if recoveries.is_empty() {
             return Err(KeyringError::NoRecovery);
         }
-        if self.is_certified() {
-            return Err(KeyringError::Damaged { what: "an epoch without a certificate" });
-        }
-        let private = self.next_epoch(entropy)?;
         let public = private.public().clone();
         let mut wraps = Vec::with_capacity(recoveries.len());
         for Recovery { jurisdiction, service } in recoveries {
@@ -203,6 +228,17 @@ impl Keyring {
         let number =
             self.epoch_number().0.checked_add(1).ok_or(KeyringError::Damaged { what: "the last epoch's number" })?;
         Ok(EpochPrivateKey::generate(self.profile, EpochNumber(number), entropy)?)
+    }
+
+    /// Whether `other` has every wrapped private key of this keyring, so that it opens with the same recovery keys.
+    #[doc(hidden)]
+    pub fn keeps_wraps_in(&self, other: &Self) -> bool {
+        self.epochs.iter().all(|epoch| {
+            let others = || other.epochs.iter().filter(|it| it.public == epoch.public).flat_map(|it| &it.wraps);
+            epoch.wraps.iter().all(|wrap| {
+                others().any(|it| it.is_by(&wrap.service, &wrap.service_id) && it.ciphertext == wrap.ciphertext)
+            })
+        })
     }
 
     /// The number of the newest epoch.

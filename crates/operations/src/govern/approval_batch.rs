@@ -14,6 +14,7 @@ use crate::govern::residency_plan::ResidencyPlan;
 use crate::installation::connection::awaiting;
 use crate::installation::coordinator::Coordinator;
 use crate::installation::coordinator::sites::{self, Step};
+use crate::installation::coordinator::tokens;
 
 const NOTHING_CHANGED: &str = "nothing was changed";
 
@@ -50,6 +51,12 @@ impl Batch {
     /// Adds the removal of a source.
     pub fn removal(&mut self, source: SourceId) {
         self.0.push(Command::RetireSource(RetireSource { source: source.0.to_vec() }));
+    }
+
+    /// Adds the creation of a join token.
+    #[doc(hidden)]
+    pub fn token(&mut self, token: &strongroom_platform::tls::JoinToken, wanted: &tokens::Wanted) {
+        self.0.push(tokens::command(token, wanted));
     }
 
     /// Adds new failover settings.

@@ -1,14 +1,15 @@
 //! Verifies an audit export or proof offline, against keys that the caller trusts, never those that the document names.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
 
 use serde::Serialize;
-use strongroom_core::audit::export::{ExportProveError, Report, VerifyError};
+use strongroom_core::audit::export::{ExportProveError, ExportVerifier, Report, VerifyError};
 use strongroom_core::audit::{
-    EventProof, ExportLines, LeafIndex, PROOF_BYTES_MAX, SignedCheckpoint, TrustedKeys, VerifiedCheckpoint,
-    VerifierKey, prove_from_export, verify_export,
+    Checkpoint, EventProof, ExportLines, LeafIndex, PROOF_BYTES_MAX, SignedCheckpoint, TrustedKeys, VerifierKey,
+    prove_from_export,
 };
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -51,12 +52,11 @@ pub struct VerifiedDocument {
 /// Checks a document.
 pub fn verify(path: &Path, keys: &[String], checkpoint: Option<&Path>) -> Result<VerifiedDocument, Failure> {
     let trusted = trusted(keys)?;
-    let earlier = checkpoint.map(|path| earlier(path, &trusted)).transpose()?;
+    let earlier = checkpoint.map(|path| earlier(path, &trusted)).transpose()?.unwrap_or_default();
     let what = || format!("{} can't be read", path.display());
     let mut file = BufReader::new(File::open(path).attempt(what)?);
     if file.fill_buf().attempt(what)?.starts_with(evidence::START) {
-        let (report, placement) =
-            evidence::verify(file, &trusted, earlier.as_ref().map(VerifiedCheckpoint::checkpoint))?;
+        let (report, placement) = evidence::verify(file, &trusted, &earlier)?;
         let log_until = report.last.map(strongroom_core::time::WallTime::to_rfc3339);
         return Ok(VerifiedDocument {
             document: "placement",
@@ -66,7 +66,7 @@ pub fn verify(path: &Path, keys: &[String], checkpoint: Option<&Path>) -> Result
         });
     }
     let is_proof = file.fill_buf().attempt(what)?.starts_with(PROOF_START);
-    if is_proof { proof(file, &trusted) } else { export(file, &trusted, earlier.as_ref()) }
+    if is_proof { proof(file, &trusted) } else { export(file, &trusted, &earlier) }
 }
 
 fn trusted(keys: &[String]) -> Result<TrustedKeys, Failure> {
@@ -77,22 +77,39 @@ fn trusted(keys: &[String]) -> Result<TrustedKeys, Failure> {
     TrustedKeys::new(keys).map_err(|error| Failure::because(Code::Usage, "the keys can't be used together", error))
 }
 
-fn earlier(path: &Path, trusted: &TrustedKeys) -> Result<VerifiedCheckpoint, Failure> {
+/// The checkpoints in a file, by ascending size. It is one signed note, or any text with the JSON of notifications or syslog
+/// messages.
+fn earlier(path: &Path, trusted: &TrustedKeys) -> Result<Vec<Checkpoint>, Failure> {
     let what = || format!("the earlier checkpoint {} can't be read", path.display());
-    let mut text = String::new();
-    File::open(path).attempt(what)?.take(CHECKPOINT_BYTES_MAX + 1).read_to_string(&mut text).attempt(what)?;
+    let mut notes = BTreeSet::new();
+    for line in BufReader::new(File::open(path).attempt(what)?).split(b'\n') {
+        let line = line.attempt(what)?;
+        for rest in String::from_utf8_lossy(&line).split("\"checkpoint\":").skip(1) {
+            notes.extend(serde_json::Deserializer::from_str(rest).into_iter::<String>().next().and_then(Result::ok));
+        }
+    }
+    if notes.is_empty() {
+        let mut text = String::new();
+        File::open(path).attempt(what)?.take(CHECKPOINT_BYTES_MAX + 1).read_to_string(&mut text).attempt(what)?;
+        notes.insert(text);
+    }
     let refuted =
         |error| Failure::because(Code::AuditRefuted, "the earlier checkpoint does not belong to this log", error);
-    SignedCheckpoint::parse(&text).and_then(|checkpoint| checkpoint.verify(trusted)).map_err(refuted)
+    let verified = |note: &String| SignedCheckpoint::parse(note)?.verify(trusted).map(|it| it.checkpoint().clone());
+    let mut checkpoints = notes.iter().map(verified).collect::<Result<Vec<_>, _>>().map_err(refuted)?;
+    checkpoints.sort_by_key(|it| it.head().size);
+    Ok(checkpoints)
 }
 
-fn export(
-    file: BufReader<File>,
-    trusted: &TrustedKeys,
-    earlier: Option<&VerifiedCheckpoint>,
-) -> Result<VerifiedDocument, Failure> {
-    let earlier = earlier.map(VerifiedCheckpoint::checkpoint);
-    let report = verify_export(ExportLines::new(file), trusted, earlier).map_err(|error| {
+fn export(file: BufReader<File>, trusted: &TrustedKeys, earlier: &[Checkpoint]) -> Result<VerifiedDocument, Failure> {
+    let verify = || {
+        let mut verifier = ExportVerifier::extending(trusted, earlier);
+        for (line, text) in (1..).zip(ExportLines::new(file)) {
+            verifier.push(&text.map_err(|source| VerifyError::Unreadable { line, source })?)?;
+        }
+        Ok(verifier.finish()?)
+    };
+    let report = verify().map_err(|error: VerifyError<std::io::Error>| {
         let code =
             if matches!(error, VerifyError::Unreadable { .. }) { Code::VolumeFailed } else { Code::AuditRefuted };
         Failure::because(code, "the audit log does not match its signed checkpoints", error)

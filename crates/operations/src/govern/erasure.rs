@@ -22,7 +22,6 @@ use strongroom_core::id::SnapshotId;
 use strongroom_model::failure::Failure;
 use strongroom_repository::decryptor::OpenSnapshot;
 use strongroom_retention::erasures::ErasureList;
-use strongroom_retention::holds::Scope;
 
 use crate::Client;
 use crate::installation::agents::open_folder;
@@ -33,27 +32,38 @@ use crate::read::reader::SnapshotReader;
 /// How long an undo waits for a coordinator that is down.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Whether an erasure of a source was added or changed since a time, so that what was read before must not be shown. If
+/// that can't be told, it counts as changed.
+#[doc(hidden)]
+pub fn has_changed_since(client: &Client, source: &str, time: strongroom_core::time::WallTime) -> bool {
+    let ask = || -> Result<bool, Failure> {
+        let mut coordinator = Coordinator::look(client)?;
+        let row = coordinator.source_rows(Some(source))?.swap_remove(0);
+        let is_erased = coordinator.retention(&row.source)?.deletions.erased.is_some();
+        Ok(is_erased || coordinator.erasures(&row)?.active().any(|it| it.changed >= time))
+    };
+    ask().unwrap_or_else(|failure| failure.code() != Code::NotFound)
+}
+
 /// The erasures that apply to a snapshot, if there are any.
 pub(crate) fn of_snapshot(reader: &SnapshotReader, snapshot: &OpenSnapshot) -> Result<Option<Arc<Eraser>>, Failure> {
     let eraser = reader.decryptor().eraser(reader.manifests(), snapshot.manifest.head().source)?;
-    Ok((!eraser.is_empty() && !snapshot.suspends_erasures()).then_some(eraser))
+    Ok((!eraser.is_empty()).then_some(eraser))
 }
 
-/// Whether a list masks anything in a safety copy. Warns if it does, or if only a hold prevents it.
+/// Whether a list masks anything in a safety copy. Warns if it does.
 fn applies_to_undo(client: &Client, name: &str, list: &ErasureList) -> bool {
     if list.active().next().is_none() {
         return false;
     }
-    let is_held = list.holds.contains(&Scope::Source);
-    client.warn(if is_held {
-        format!("a legal hold suspends the erasures of {name}: the undo writes erased personal data unmasked")
-    } else {
-        format!("{name} has erasures: the undo does not write erased personal data back; see `strongroom erasure ls`")
-    });
-    !is_held
+    client.warn(format!(
+        "{name} has erasures: the undo does not write erased personal data back; see `strongroom erasure ls`"
+    ));
+    true
 }
 
-/// The erasures in the local agent's list, or none. Fails if this host has seen others. `failure` is the coordinator's.
+/// The erasures in the local agent's list, or none. Fails if this host has seen others, or has no list
+/// while the coordinator is down. `failure` is the coordinator's.
 fn without_coordinator(
     client: &Client,
     name: &str,
@@ -62,18 +72,14 @@ fn without_coordinator(
 ) -> Result<Option<Eraser>, Failure> {
     let list = local.as_ref().map(|(agent, it)| of_agent(client, agent, it.facts.id)).transpose()?.unwrap_or_default();
     let cause = failure.map(|it| it.chain().join(": "));
-    if is_outdated(client, name, &list) {
+    let is_unknown = local.is_none() && failure.is_some_and(|it| it.code() != Code::NotFound);
+    if is_unknown || is_outdated(client, name, &list) {
         let cause = cause.as_deref().unwrap_or("the agent's copy is outdated");
         let what = format!("nothing was undone, because the erasures of {name} can't be read: {cause}");
         return Err(Failure::new(failure.map_or(Code::AgentUnavailable, Failure::code), what)
-            .advise(format!("Repeat the undo when the agent runs and `strongroom erasure ls {name}` works.")));
+            .advise(format!("Repeat the undo when `strongroom erasure ls {name}` works and its agent runs.")));
     }
-    let Some((agent, source)) = local else {
-        if let Some(cause) = cause {
-            client.warn(format!("this host knows of no erasure of {name}, and can't check for new ones: {cause}"));
-        }
-        return Ok(None);
-    };
+    let Some((agent, source)) = local else { return Ok(None) };
     let ids = IdFunctions::new(agent.profile(), &source.secrets.id_key());
     applies_to_undo(client, name, &list).then(|| Eraser::new(&ids, &list)).transpose()
 }

@@ -22,7 +22,6 @@ use std::sync::Arc;
 use serde::Serialize;
 use strongroom_core::contract::{Jurisdiction, built_in_group};
 use strongroom_core::digest::CipherSuite;
-use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::DomainId;
 use strongroom_core::seal::{KeyService, Keyring, PassphraseCost, Recovery, is_fips_module};
@@ -97,10 +96,10 @@ pub fn create(
         .zip(&keys)
         .map(|((jurisdiction, _), key)| Recovery { jurisdiction, service: key.as_ref() })
         .collect();
-    let domain = DomainId(random_array(client.entropy.as_ref()).attempt(what)?);
     // No keyring names the key files yet.
     let discard = |_: &Failure| wanted.iter().for_each(|(country, _)| drop(disk.remove(&file_of(country))));
-    let keyring = new_keyring(client, profile, domain, &recoveries).inspect_err(discard)?;
+    let keyring = new_domain(client, profile, &recoveries).inspect_err(discard)?;
+    let domain = keyring.domain();
     if keys.len() > 1 {
         let services: Vec<_> = recoveries.iter().map(|it| it.service).collect();
         let recipients =
@@ -139,8 +138,21 @@ pub fn new_keyring(
     domain: DomainId,
     keys: &[Recovery<'_>],
 ) -> Result<Keyring, Failure> {
+    proven(Keyring::create(profile, domain, keys, client.entropy.as_ref()), keys)
+}
+
+/// The same for a domain whose id is yet to be chosen.
+#[doc(hidden)]
+pub fn new_domain(client: &Client, profile: CipherSuite, keys: &[Recovery<'_>]) -> Result<Keyring, Failure> {
+    proven(Keyring::create_domain(profile, keys, client.entropy.as_ref()), keys)
+}
+
+fn proven(
+    created: Result<Keyring, strongroom_core::seal::KeyringError>,
+    keys: &[Recovery<'_>],
+) -> Result<Keyring, Failure> {
     let what = || "can't create the keyring";
-    let keyring = Keyring::create(profile, domain, keys, client.entropy.as_ref()).attempt(what)?;
+    let keyring = created.attempt(what)?;
     keys.iter().try_for_each(|key| keyring.open(key.service).map(drop)).attempt(what)?;
     Ok(keyring)
 }

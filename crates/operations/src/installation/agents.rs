@@ -96,6 +96,12 @@ pub trait AgentFiles: Send + Sync {
     /// The snapshots of a source that wait in the spool.
     fn spooled_snapshots(&self, agent: &AgentFolder, source: SourceId) -> Result<Vec<SnapshotId>, Failure>;
 
+    /// Counts the journal segments in the spool of a source that a depot may lack.
+    #[doc(hidden)]
+    fn unconfirmed_segments(&self, _agent: &AgentFolder, _source: SourceId) -> Result<usize, Failure> {
+        Ok(0)
+    }
+
     /// Empties the spool of a source.
     fn discard_spool(&self, agent: &AgentFolder, source: SourceId) -> Result<(), Failure>;
 

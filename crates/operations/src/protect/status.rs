@@ -5,6 +5,7 @@ pub mod damage;
 pub mod drills;
 mod failover;
 pub mod findings;
+mod former_agents;
 pub mod gather;
 pub mod hosts;
 mod issuers;
@@ -63,6 +64,7 @@ pub fn evaluate(
     findings.extend(findings::judge(&overview).into_iter().chain(host_findings));
     findings.extend(notifications::findings(coordinator, &overview.members)?);
     findings.extend(crate::govern::keys::epochs::findings(client, coordinator)?);
+    findings.extend(former_agents::findings(coordinator, &overview)?);
     findings.extend(issuers::findings(coordinator, &overview));
     findings.extend(crate::sources::log::unused_slots(client, coordinator)?);
     let sources: Vec<_> = overview.sources.iter().map(|it| (it.source.as_str(), it.name.as_str())).collect();

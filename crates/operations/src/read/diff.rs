@@ -177,7 +177,7 @@ pub fn diff(client: &Client, options: &DiffRequest<'_>, filter: &FilterRequest<'
     };
     let (old, new) = (open(other.as_ref().unwrap_or(&reader), options.before)?, open(&reader, options.after)?);
     crate::read::reader::note_erasures(client, &old);
-    if new.suspends_erasures() || old.erased_records() == 0 {
+    if old.erased_records() == 0 {
         crate::read::reader::note_erasures(client, &new);
     }
     let doing = format!("comparing snapshots of {}", reader.manifests().name(source));

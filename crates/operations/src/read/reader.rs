@@ -208,15 +208,8 @@ impl SnapshotReader {
     }
 }
 
-/// Warns that a snapshot is not read as it is stored, or that only a legal hold prevents that.
+/// Warns that a snapshot is not read as it is stored.
 pub(crate) fn note_erasures(client: &Client, snapshot: &OpenSnapshot) {
-    if snapshot.suspends_erasures() {
-        let (id, name) = (text::short(snapshot.manifest.head().snapshot), &snapshot.body.source_name);
-        client.warn(format!(
-            "a legal hold suspends the erasures of {name} in snapshot {id}: erased personal data is shown and restored \
-             unmasked; see `strongroom hold ls`"
-        ));
-    }
     if snapshot.erased_records() > 0 {
         let (count, name) = (text::plural(snapshot.erased_records(), "record", "records"), &snapshot.body.source_name);
         client.warn(format!("erasures mask the personal data in {count} of {name}; see `strongroom erasure ls`"));

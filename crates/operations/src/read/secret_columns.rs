@@ -1,14 +1,19 @@
-//! Finds the columns whose values are hidden from people, and authorises revealing them.
+//! Finds the columns whose values are hidden from readers, and authorises revealing them.
 
+use strongroom_backup::repair::partial::{Plan, PlannedRecord};
 use strongroom_backup::snapshot::masking::rules_of;
 pub use strongroom_backup::snapshot::secrets::{ClassSecrets, HIDDEN, SecretColumns};
+use strongroom_backup::snapshot::view::Fields;
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::decryptor::OpenSnapshot;
 
 use crate::Client;
+use crate::installation::coordinator::Coordinator;
+use crate::installation::guards;
 use crate::read::reader::SnapshotReader;
 use crate::read::{disclosure, point};
+use crate::restore::Subject;
 
 /// The secret columns of a snapshot. They include those that the source's profile has marked since.
 pub fn of(reader: &SnapshotReader, snapshot: &OpenSnapshot) -> Result<SecretColumns, Failure> {
@@ -28,6 +33,38 @@ pub(crate) fn of_all(snapshots: &[(&SnapshotReader, &OpenSnapshot)]) -> Result<S
     }
     profiles.dedup();
     Ok(SecretColumns::new(profiles))
+}
+
+/// Whether output for programs, which has secrets, must hide them. That is a guard, because earlier releases printed them.
+fn hides_from_programs(client: &Client) -> bool {
+    let has_guard = client.location.from_agent.is_none()
+        && client.installation().exists
+        && Coordinator::look(client).and_then(|mut it| guards::has_newest(&mut it)).unwrap_or(true);
+    if !has_guard {
+        client.warn(
+            "this output has the values of secret columns, without an audit event. To hide them unless --show-secrets \
+             is given, run: strongroom policy guards on",
+        );
+    }
+    has_guard
+}
+
+/// Hides the secrets in records that are printed for a program. Each comes with its key, if that is printed too.
+#[doc(hidden)]
+pub fn conceal<'a>(client: &Client, records: impl Iterator<Item = (Option<&'a mut String>, &'a mut Fields)>) {
+    let records: Vec<_> = records.filter(|(_, fields)| fields.has_secrets()).collect();
+    if !records.is_empty() && hides_from_programs(client) {
+        for (key, fields) in records {
+            fields.conceal(key);
+        }
+    }
+}
+
+/// Whether a plan that is printed for a program keeps its secrets.
+#[doc(hidden)]
+pub fn reveals_in_plan(client: &Client, subject: &Subject, plan: &Plan) -> bool {
+    let has_secrets = |it: &PlannedRecord| subject.fields(plan, &it.triple, false) != plan.fields(&it.triple);
+    plan.records.iter().any(has_secrets) && !hides_from_programs(client)
 }
 
 /// Checks that the operator may see the secrets of a snapshot's source, and records that in the audit log. `subjects`

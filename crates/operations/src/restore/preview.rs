@@ -128,5 +128,6 @@ pub fn live_differences(
             _ => Action::Overwrite,
         };
     }
-    Ok(plan)
+    let filter = super::plan_filter::PlanFilter { profile: profile.as_ref(), eraser: eraser.as_deref() };
+    Ok(filter.shown(&plan)?.unwrap_or(plan))
 }

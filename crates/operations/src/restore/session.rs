@@ -28,12 +28,14 @@ use strongroom_model::text;
 use super::Destination;
 use super::advice::{conflict_advice, error_advice, plan_advice, revert_advice, stopping};
 use super::audit::{self, Ended};
+use super::plan_filter::PlanFilter;
 use crate::Client;
 use crate::installation::file_lock::FileLock;
 use crate::installation::host::SafetyDirectory;
 use crate::installation::observer::Operation;
 use crate::read::point::RecoveryPoint;
 use crate::read::reader::SnapshotReader;
+use strongroom_backup::snapshot::erasure::Eraser;
 
 /// The safety copies of a room or an operator, with the writers' lock.
 pub(super) struct Vault<'a> {
@@ -120,6 +122,7 @@ pub(super) struct Run<'a> {
     pub(super) progress: &'a Arc<Progress>,
     pub(super) is_plan_only: bool,
     pub(super) about: Subject,
+    pub(super) eraser: Option<&'a Eraser>,
     /// The repository and the source of the records; `None` for an undo.
     pub(super) origin: Option<(&'a SnapshotReader, SourceId)>,
 }
@@ -139,10 +142,13 @@ impl Run<'_> {
         let plan = make(self.intention, self.target, self.ids, self.progress);
         drop(watch);
         let plan = advised(plan, format!("can't plan the restore into {}", self.about.target))?;
-        if !approve(&self.about, &plan)? {
+        let filter = PlanFilter { profile: self.about.profile.as_ref(), eraser: self.eraser };
+        let shown = filter.shown(&plan)?;
+        if !approve(&self.about, shown.as_ref().unwrap_or(&plan))? {
             return Ok(None);
         }
-        require_possible(&plan)?;
+        require_possible(shown.as_ref().unwrap_or(&plan))?;
+        drop(shown);
         let restore =
             RestoreId(random_array(self.client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
         let job = Job {
@@ -172,7 +178,7 @@ impl Run<'_> {
         let undo =
             matches!(carried, Err(PartialError::Partly { .. })).then(|| self.to.undo_command(self.client, restore));
         let carried = advised(carried, format!("the restore into {} failed", self.about.target));
-        let carried = carried.map_err(|failure| self.explained(failure, undo));
+        let carried = carried.map_err(|failure| self.explained(filter.failure(&plan, failure), undo));
         let took = self.client.clock.monotonic().since(began);
         if carried.as_ref().map_or(true, Carried::has_written) {
             let failure = carried.as_ref().err().map(Failure::code);
@@ -184,7 +190,11 @@ impl Run<'_> {
                 (self.about.point.as_ref(), self.contents(carried.as_ref().map_or(&plan, |it| &it.plan)));
             audit::record(self.client, &Ended { restore, source, snapshot: *snapshot, point, kind, failure, contents });
         }
-        Ok(Some(PartialReport { subject: self.about, restore, carried: carried?, took }))
+        let mut carried = carried?;
+        if let Some(shown) = filter.shown(&carried.plan)? {
+            carried.plan = shown;
+        }
+        Ok(Some(PartialReport { subject: self.about, restore, carried, took }))
     }
 
     fn contents<'p>(&'p self, plan: &'p Plan) -> audit::Contents<'p> {
@@ -263,9 +273,19 @@ impl Subject {
     pub fn shown_fields(&self, plan: &Plan, triple: &Triple, reveal: bool) -> Vec<FieldStates> {
         let mut fields = plan.fields(triple);
         fields.retain(|field| field.wanted != field.live);
+        self.filtered(plan, triple, fields, reveal)
+    }
+
+    /// The same with the fields that only the target has changed.
+    #[doc(hidden)]
+    pub fn fields(&self, plan: &Plan, triple: &Triple, reveal: bool) -> Vec<FieldStates> {
+        self.filtered(plan, triple, plan.fields(triple), reveal)
+    }
+
+    fn filtered(&self, plan: &Plan, triple: &Triple, mut fields: Vec<FieldStates>, reveal: bool) -> Vec<FieldStates> {
         let class = plan.class_of(triple).filter(|_| !reveal && !fields.is_empty());
-        let (Some(class), Some(profile), Some(row)) = (class, &self.profile, &triple.live) else { return fields };
-        let secrets = ClassSecrets::new(std::slice::from_ref(profile), &class.live.schema.name);
+        let (Some(class), Some(row)) = (class, &triple.live) else { return fields };
+        let secrets = ClassSecrets::new(self.profile.as_slice(), &class.live.schema.name);
         let record = Fields::new(&class.live.schema, row.as_bytes(), &[]).ok();
         for FieldStates { name, wanted, base, live } in &mut fields {
             for value in [wanted, live].into_iter().chain(base) {

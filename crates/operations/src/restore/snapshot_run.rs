@@ -149,6 +149,7 @@ impl<'a> SnapshotRun<'a> {
             progress: &self.progress,
             is_plan_only,
             origin: Some((reader, head.source)),
+            eraser: self.eraser.as_deref(),
             about: Subject {
                 snapshot: head.snapshot,
                 taken: Some(head.started),

@@ -52,9 +52,16 @@ pub fn by_class(plan: &Plan) -> Vec<ClassSummary> {
 }
 
 /// Passes on a header, then a row for each created or deleted record, and for each written column of the others.
-pub fn list_fields<E>(
+pub fn list_fields<E>(subject: &Subject, plan: &Plan, write: impl FnMut([&str; 8]) -> Result<(), E>) -> Result<(), E> {
+    write_fields(subject, plan, true, write)
+}
+
+/// The same, in which secrets are hidden unless `reveal` is set.
+#[doc(hidden)]
+pub fn write_fields<E>(
     subject: &Subject,
     plan: &Plan,
+    reveal: bool,
     mut write: impl FnMut([&str; 8]) -> Result<(), E>,
 ) -> Result<(), E> {
     write(["class", "key", "name", "action", "field", "current", "new", "conflicts"])?;
@@ -67,8 +74,11 @@ pub fn list_fields<E>(
         let (triple, name) = (&record.triple, name.unwrap_or_default());
         let class = plan.class_of(triple).map_or("", |it| &it.live.schema.name);
         let conflicts = record.conflicts.iter().map(Conflict::sentence).collect::<Vec<_>>().join("; ");
-        let mut fields: Vec<_> =
-            plan.fields(triple).iter().map(|it| [it.name.clone(), cell(&it.live), cell(&it.wanted)]).collect();
+        let mut fields: Vec<_> = subject
+            .fields(plan, triple, reveal)
+            .iter()
+            .map(|it| [it.name.clone(), cell(&it.live), cell(&it.wanted)])
+            .collect();
         fields.resize_with(fields.len().max(1), Default::default);
         for [field, current, new] in &fields {
             write([class, &triple.key_text, &name, record.action.word(), field, current, new, &conflicts])?;

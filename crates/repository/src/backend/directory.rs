@@ -9,6 +9,7 @@
 //!   damaged/<pack id>.pack                     a corrupt pack that was replaced by another depot's copy
 //!   tombstones/<source id>.json                which snapshots were forgotten
 //!   keys/<domain id>.keyring
+//!   keys/<domain id>.replaced                  earlier keyrings, in a depot with a deletion delay
 //!   keys/<domain id>.spare                     a checksummed copy, to detect and repair corruption
 //!   states/<cluster id>/<epoch, 20 digits>-<log index, 20 digits>.state
 //! ```
@@ -254,6 +255,10 @@ impl RepositoryReader for DirectoryBackend {
         self.read_whole(&keyring_path(domain), KEYRING_BYTES_MAX)
     }
 
+    fn read_replaced_keyrings(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.read_whole(&layout::replaced_keyrings_path(domain), KEYRING_BYTES_MAX)
+    }
+
     fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
         self.read_whole(&spare_path(domain), KEYRING_BYTES_MAX)
     }
@@ -297,6 +302,10 @@ impl RepositoryWriter for DirectoryBackend {
         let created = self.create(&segment_dir(source), &segment_path(source, name), bytes, SEGMENT_BYTES_MAX);
         self.segments.add(source, name);
         created
+    }
+
+    fn put_replaced_keyrings(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(durable_replace(&self.disk, &layout::replaced_keyrings_path(domain), bytes)?)
     }
 
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {

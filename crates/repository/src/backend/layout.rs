@@ -136,6 +136,11 @@ pub(super) fn spare_path(domain: DomainId) -> String {
     format!("{KEYS}/{domain}.spare")
 }
 
+/// The path of the keyrings that it has replaced.
+pub(super) fn replaced_keyrings_path(domain: DomainId) -> String {
+    format!("{KEYS}/{domain}.replaced")
+}
+
 /// Parses the file name of a keyring.
 pub fn keyring_domain(name: &str) -> Option<DomainId> {
     name.strip_suffix(KEYRING_SUFFIX)?.parse().ok()

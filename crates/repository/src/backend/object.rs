@@ -58,8 +58,8 @@ use upload::ObjectSink;
 
 use super::layout::{
     self, FORMAT, FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX, MANIFESTS, PACK_SUFFIX, PACKS,
-    SEGMENT_BYTES_MAX, STATES, erasures_path, file_path, keyring_path, manifest_path, pack_path, segment_path,
-    spare_path, state_path, tombstones_path,
+    SEGMENT_BYTES_MAX, STATES, erasures_path, file_path, keyring_path, manifest_path, pack_path,
+    replaced_keyrings_path, segment_path, spare_path, state_path, tombstones_path,
 };
 use super::prefetch::{self, ReadRequest};
 use super::{
@@ -278,6 +278,10 @@ impl RepositoryReader for ObjectBackend {
         Ok(self.read_counted(&segment_path(source, name), SEGMENT_BYTES_MAX)?.map(|found| found.bytes))
     }
 
+    fn read_replaced_keyrings(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        Ok(self.read_counted(&replaced_keyrings_path(domain), KEYRING_BYTES_MAX)?.map(|found| found.bytes))
+    }
+
     fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
         Ok(self.read_counted(&spare_path(domain), KEYRING_BYTES_MAX)?.map(|found| found.bytes))
     }
@@ -344,6 +348,10 @@ impl RepositoryWriter for ObjectBackend {
 
     fn put_segment(&self, source: SourceId, name: SegmentName, bytes: &[u8]) -> Result<bool, BackendError> {
         Ok(self.create(&segment_path(source, name), bytes, SEGMENT_BYTES_MAX)?)
+    }
+
+    fn put_replaced_keyrings(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(self.remote.overwrite(&replaced_keyrings_path(domain), bytes.to_vec())?)
     }
 
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {

@@ -85,6 +85,12 @@ pub trait RepositoryReader: Send + Sync {
         Ok(None)
     }
 
+    /// Reads the keyrings of a domain that were replaced and are still kept, if there are any.
+    #[doc(hidden)]
+    fn read_replaced_keyrings(&self, _domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        Ok(None)
+    }
+
     /// Reads a source's list of erasures, if it has one.
     fn read_erasures(&self, _source: SourceId) -> Result<Option<Vec<u8>>, BackendError> {
         Ok(None)
@@ -127,6 +133,12 @@ pub trait RepositoryWriter: Send + Sync {
 
     /// Replaces the spare copy of a domain's keyring.
     fn put_spare(&self, _domain: DomainId, _bytes: &[u8]) -> Result<(), BackendError> {
+        Err(BackendError::OnlyRead)
+    }
+
+    /// Stores the keyrings of a domain that were replaced and are still kept.
+    #[doc(hidden)]
+    fn put_replaced_keyrings(&self, _domain: DomainId, _bytes: &[u8]) -> Result<(), BackendError> {
         Err(BackendError::OnlyRead)
     }
 

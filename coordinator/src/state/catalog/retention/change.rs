@@ -143,6 +143,10 @@ impl Effect for ChangeRetention {
         }
         if matches!(self.change, Change::AddHold { .. } | Change::ReleaseHold { .. } | Change::Erase) {
             super::erasures::publish(cx, source)?;
+            if cx.has_level(FeatureLevel::CONTROLS)? {
+                // Depots keep a copy of the holds, for a recovery from an older state.
+                crate::state::registry::settings::wake_depots(cx)?;
+            }
         }
         Ok(Answer::Applied)
     }

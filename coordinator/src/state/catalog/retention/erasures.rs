@@ -120,5 +120,6 @@ pub(crate) fn read(rows: &impl Lookup, source: SourceId) -> Result<ErasureList, 
 
 /// A source's erasure list. It is empty once the whole source is erased.
 pub fn list(rows: &Rows, source: SourceId) -> Result<ErasureList, Unreadable> {
-    read(rows, source)
+    // An earlier release would show the erased records of held snapshots.
+    Ok(ErasureList { holds: Vec::new(), ..read(rows, source)? })
 }

@@ -42,6 +42,7 @@ use crate::snapshot::cache::recent::Recent;
 use crate::snapshot::cache::{CompactError, Index, IndexError, SnapshotCache, SnapshotCacheError};
 use crate::snapshot::profile::OmittedColumns;
 use crate::snapshot::progress::Progress;
+use crate::snapshot::secrets::recognition;
 use crate::snapshot::spill::SpillArea;
 use crate::snapshot::tree_builder::{
     BuildError, CaptureError, CaptureJob, Captured, ClassBase, ClassOutcome, Mode, NullOutput, Output, OutputError,
@@ -230,7 +231,8 @@ pub fn backup(
     facts.position.remove(CATALOG_KEY).zip(journal).into_iter().for_each(|(catalog, it)| it.note_catalog(catalog));
     let mut classes = cut.classes().to_vec();
     let profile = cut.profile().map(Arc::clone);
-    let late = [unreadable.mark(&mut classes), findings, cut.close()?].concat();
+    let secrets = recognition(profile.as_ref().map(|it| it.profile()), if has_previous { &[] } else { &classes });
+    let late = [unreadable.mark(&mut classes), findings, Vec::from_iter(secrets), cut.close()?].concat();
     let absorbed = Absorbed::store(job, journal, ledger.as_ref(), &mut shipment)?;
     let shipped = shipment.finish()?;
     let cache_is_broken = captured.cache_is_broken || shipped.image_failed.is_some();

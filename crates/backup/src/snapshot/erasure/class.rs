@@ -69,23 +69,37 @@ impl<'a> ClassEraser<'a> {
         columns.map(|it| it.name.clone()).collect()
     }
 
+    /// Replaces a row's personal and secret values with ones that follow from its key and the column, not from them.
     pub(super) fn mask(&self, row: &Row) -> Result<Row, ViewError> {
-        let new = self.mask_with(&self.masker, row)?;
-        let Some((columns, masker)) = self.documents.as_ref().filter(|_| new != *row) else { return Ok(new) };
-        Ok(with_fields_of(&new, &self.mask_with(masker, row)?, columns))
+        self.mask_again(row, 0)
     }
 
-    fn mask_with(&self, masker: &Masker, row: &Row) -> Result<Row, ViewError> {
+    /// The same, with other replacements for each `attempt`.
+    pub(super) fn mask_again(&self, row: &Row, attempt: usize) -> Result<Row, ViewError> {
+        let key = if key_columns(self.schema).is_empty() { String::new() } else { row.key_text(self.schema) };
+        let subject = format!("{attempt} {} {key}", self.schema.name);
+        self.mask_under(&PseudonymKey::of(self.ids).erasing(subject.as_bytes()), row)
+    }
+
+    fn mask_under(&self, key: &PseudonymKey, row: &Row) -> Result<Row, ViewError> {
+        let new = self.mask_with(&self.masker, key, row)?;
+        let Some((columns, masker)) = self.documents.as_ref().filter(|_| new != *row) else { return Ok(new) };
+        Ok(with_fields_of(&new, &self.mask_with(masker, key, row)?, columns))
+    }
+
+    fn mask_with(&self, masker: &Masker, key: &PseudonymKey, row: &Row) -> Result<Row, ViewError> {
         let Some(class) = masker.class(&self.schema.name) else { return Ok(row.clone()) };
         let mut encoder = RecordEncoder::new(self.ids.clone(), self.schema);
-        let result = class.mask::<&[u8]>(&PseudonymKey::of(self.ids), row.as_bytes(), &[], &mut encoder);
+        let result = class.mask::<&[u8]>(key, row.as_bytes(), &[], &mut encoder);
         let Some(record) = result.map_err(|error| unmaskable(self.schema, error))? else { return Ok(row.clone()) };
         Ok(with_fields_of(&Row::of_encoded(&record)?, row, &self.kept))
     }
 
     /// The values that masking replaces, apart from secrets.
     pub(super) fn fingerprint(&self, row: &Row) -> Result<Fingerprint, ViewError> {
-        let (facts, masked) = (self.profile.facts(&self.schema.name), self.mask(row)?);
+        // A replacement can equal a short value by chance, and a pseudonym does not.
+        let (facts, masked) =
+            (self.profile.facts(&self.schema.name), self.mask_under(&PseudonymKey::of(self.ids), row)?);
         let name = NameColumns::new(self.schema, Some(self.profile)).name(row.as_bytes());
         let mut found = Fingerprint::default();
         for column in &self.schema.columns {

@@ -6,23 +6,25 @@ use strongroom_connector::row::{Row, key_columns};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::profile::{ClassFacts, Profile};
-use strongroom_core::record::{ClassSchema, ColumnId};
+use strongroom_core::record::{ClassSchema, Column, ColumnId};
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_retention::erasures::ErasureList;
-use strongroom_retention::holds::Scope;
 
 use super::class::{ClassEraser, built_in_rules, lookup, rules};
-use super::logs::{LogMatch, LogSearch};
+use super::logs::{LogMatch, LogSearch, NAME_WORDS_MAX};
 use super::record::{ErasedRecord, Erasure};
 use crate::snapshot::change_log::ChangeLog;
 use crate::snapshot::replay::{Patched, Replacement};
 use crate::snapshot::values::column_text;
-use crate::snapshot::values::with_fields_of;
+use crate::snapshot::values::{parse, text, with_fields, with_fields_of};
 use crate::snapshot::view::{ClassView, ObjectStore, SnapshotView, ViewError};
 
 /// A directory accepts no entry with a masked DN, so its erased entries are left out.
 const DIRECTORY_ENGINE: &str = "ldap";
+
+/// What a reader sees in place of a text that names an erased person.
+const ERASED: &str = "(erased)";
 
 /// What is read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,7 +41,6 @@ pub struct Eraser {
     /// Each with the id of its erasure.
     records: Vec<(u64, ErasedRecord)>,
     profile: String,
-    holds: Vec<Scope>,
     logs: LogSearch,
 }
 
@@ -71,12 +72,12 @@ impl Eraser {
             }
             profile = profile.max(erasure.profile);
         }
-        Ok(Self { ids: ids.clone(), records, profile, holds: list.holds.clone(), logs })
+        Ok(Self { ids: ids.clone(), records, profile, logs })
     }
 
-    /// Whether there are erasures, and no legal hold suspends them for a snapshot.
-    pub fn applies_to(&self, sequence: u64, taken: WallTime) -> bool {
-        !self.records.is_empty() && !self.holds.iter().any(|hold| hold.covers(sequence, taken))
+    /// Whether there are erasures. They apply to every snapshot: a legal hold preserves the stored data, and shows nothing.
+    pub const fn applies_to(&self, _sequence: u64, _taken: WallTime) -> bool {
+        !self.is_empty()
     }
 
     /// The keys of a class's erased records.
@@ -141,6 +142,40 @@ impl Eraser {
             }
         }
         Ok(())
+    }
+
+    /// A target's row as a reader may see it. That of an erased person is masked, and in any other, such as an entry of a
+    /// change log, each field that names such a person is left out.
+    #[doc(hidden)]
+    pub fn for_readers(&self, schema: &ClassSchema, live: &Row) -> Result<Row, ViewError> {
+        let (key, mut row) = (std::cell::LazyCell::new(|| live.key_text(schema)), live.clone());
+        for (_, record) in self.records.iter().filter(|(_, it)| it.class == schema.name && it.key == *key) {
+            self.mask_versions(record, schema, std::slice::from_ref(schema), std::iter::once(&mut row))?;
+        }
+        let names_person = |column: &&Column| text(column, &row).and_then(|it| self.without_names(&it)).is_some();
+        let columns = schema.columns.iter().filter(|it| !key_columns(schema).contains(&it.id)).filter(names_person);
+        Ok(with_fields(&row, columns.map(|it| (it.id, Some(parse(it, ERASED))))))
+    }
+
+    /// A text without the names of erased people; `None` if it has none.
+    #[doc(hidden)]
+    pub fn without_names(&self, text: &str) -> Option<String> {
+        let is_name = |part: &&str| self.logs.is_name(&self.ids, part);
+        let mut names = BTreeSet::from_iter(Some(text).filter(is_name));
+        for phrase in text.split(['"', '(', ')', ',', '=', ':', '\n']).map(|it| it.trim_matches([' ', '\''])) {
+            let words: Vec<(usize, &str)> = phrase
+                .split(' ')
+                .scan(0, |at, word| Some((std::mem::replace(at, *at + word.len() + 1), word)))
+                .collect();
+            // A single word in a sentence may be a common one, unless it is an address.
+            let runs = (1..=NAME_WORDS_MAX).flat_map(|count| words.windows(count));
+            let runs =
+                runs.filter(|it| it.len() > 1 || words.len() == 1 || it.iter().any(|(_, word)| word.contains('@')));
+            let span =
+                |run: &[(usize, &str)]| phrase.get(run.first()?.0..run.last().map(|(at, word)| at + word.len())?);
+            names.extend(runs.filter_map(span).filter(|it| !it.is_empty()).filter(is_name));
+        }
+        (!names.is_empty()).then(|| names.iter().fold(text.to_owned(), |text, name| text.replace(name, ERASED)))
     }
 
     /// Whether a target's row is that of an erased person.

@@ -12,7 +12,7 @@ use crate::snapshot::view::parallel::{in_order, split_evenly};
 use crate::snapshot::view::{ObjectStore, ViewError};
 
 /// The most words of a name that is recognised inside another.
-const NAME_WORDS_MAX: usize = 4;
+pub(super) const NAME_WORDS_MAX: usize = 4;
 
 /// An entry that must be masked.
 #[derive(Clone)]
@@ -63,6 +63,11 @@ impl LogSearch {
         };
         in_order(&split_evenly(&unread), || search, |found| found.map(|found| searched.extend(found)))?;
         Ok(leaves.iter().filter_map(|it| searched.get(it)).flatten().cloned().collect())
+    }
+
+    /// Whether a text is a name of an erased person.
+    pub(super) fn is_name(&self, ids: &IdFunctions, text: &str) -> bool {
+        self.names.contains(&digest(ids, text))
     }
 
     /// Whether a full name is part of another record's name, as in that of an assignment. An equal name may be a namesake's.

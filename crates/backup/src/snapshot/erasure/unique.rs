@@ -74,9 +74,8 @@ fn free_value(
     row: &Row,
     taken: &HashSet<String>,
 ) -> Result<Option<Value>, ViewError> {
-    let mut next = row.clone();
-    for _ in 0..ATTEMPTS_MAX {
-        next = eraser.mask(&next)?;
+    for attempt in 1..=ATTEMPTS_MAX {
+        let next = eraser.mask_again(row, attempt)?;
         if short(column, next.as_bytes()).is_none_or(|value| !taken.contains(&value)) {
             return Ok(next.value(column.id));
         }

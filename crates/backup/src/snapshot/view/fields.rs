@@ -59,6 +59,15 @@ impl Fields {
         if !reveal && self.hidden.iter().any(|it| is_key(&it.0)) { HIDDEN } else { key }
     }
 
+    /// Replaces the marked secrets for every reader, also in the serialised form. `key` is the record's.
+    #[doc(hidden)]
+    pub fn conceal(&mut self, key: Option<&mut String>) {
+        if let Some(key) = key {
+            *key = self.shown_key(key, false).to_owned();
+        }
+        self.values = self.shown(false).into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+    }
+
     /// The value of one field.
     pub fn get(&self, name: &str) -> Option<&FieldValue> {
         self.iter().find(|(known, _)| *known == name).map(|(_, value)| value)

@@ -66,6 +66,8 @@ pub fn verify_export<E: std::error::Error + 'static>(
 pub struct ExportVerifier<'a> {
     trusted: &'a TrustedKeys,
     earlier: Option<&'a Checkpoint>,
+    /// Further earlier checkpoints, by ascending size.
+    others: &'a [Checkpoint],
     lines: u64,
     origin: Option<KeyName>,
     frontier: Frontier,
@@ -84,6 +86,7 @@ impl<'a> ExportVerifier<'a> {
         Self {
             trusted,
             earlier,
+            others: &[],
             lines: 0,
             origin: None,
             frontier: Frontier::new(),
@@ -152,6 +155,12 @@ impl<'a> ExportVerifier<'a> {
         Ok(line)
     }
 
+    /// A verifier that requires the log to extend each of these checkpoints, which are sorted by size.
+    #[doc(hidden)]
+    pub fn extending(trusted: &'a TrustedKeys, earlier: &'a [Checkpoint]) -> Self {
+        Self { others: earlier, ..Self::new(trusted, earlier.last()) }
+    }
+
     fn header(&mut self, header: &Header) -> Result<(), Fault> {
         if let Some(earlier) = self.earlier.filter(|earlier| *earlier.origin() != header.origin) {
             let (expected, found) = (earlier.origin().clone(), header.origin.clone());
@@ -176,11 +185,14 @@ impl<'a> ExportVerifier<'a> {
     /// If exactly as many events have been read as the caller's earlier checkpoint covers, checks that their root
     /// matches that checkpoint.
     fn compare_with_earlier(&self) -> Result<(), Fault> {
-        let due = self.earlier.map(Checkpoint::head).filter(|head| head.size == self.frontier.size());
-        match due {
-            Some(head) if head.root != self.frontier.root() => Err(Fault::EarlierDiffers { size: head.size }),
-            _ => Ok(()),
+        let size = self.frontier.size();
+        let others = self.others.iter().skip(self.others.partition_point(|it| it.head().size < size));
+        let mut due =
+            self.earlier.into_iter().chain(others.take_while(|it| it.head().size == size)).map(Checkpoint::head);
+        if due.any(|head| head.size == size && head.root != self.frontier.root()) {
+            return Err(Fault::EarlierDiffers { size });
         }
+        Ok(())
     }
 
     fn checkpoint(&mut self, note: &SignedCheckpoint) -> Result<(), Fault> {

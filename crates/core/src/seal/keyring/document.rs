@@ -1,5 +1,5 @@
 //! The keyring's file format: JSON with bytes in hexadecimal. Version 1 is unsigned, 2 is signed, and 3 also has
-//! certificates for the signing authority.
+//! certificates for the signing authority. In version 4, a root key has signed the first certificate.
 //!
 //! An unknown version and a corrupt document give different errors. Unknown fields are rejected: a keyring is rewritten
 //! as a whole, so any field that a reader skipped would be lost.
@@ -16,6 +16,7 @@ const FORMAT: &str = "strongroom keyring";
 const UNSIGNED: u64 = 1;
 const SIGNED: u64 = 2;
 const CERTIFIED: u64 = 3;
+const ROOTED: u64 = 4;
 
 #[derive(Deserialize)]
 struct Envelope {
@@ -91,6 +92,7 @@ impl Keyring {
         let document = Document {
             format: FORMAT.into(),
             version: match (&self.succession, &self.signature) {
+                (Some(_), _) if self.has_root_key() => ROOTED,
                 (Some(_), _) => CERTIFIED,
                 (None, Some(_)) => SIGNED,
                 (None, None) => UNSIGNED,
@@ -118,7 +120,7 @@ impl Keyring {
         if envelope.format != FORMAT {
             return Err(KeyringError::NotAKeyring);
         }
-        if ![UNSIGNED, SIGNED, CERTIFIED].contains(&envelope.version) {
+        if ![UNSIGNED, SIGNED, CERTIFIED, ROOTED].contains(&envelope.version) {
             return Err(KeyringError::UnknownVersion { found: envelope.version });
         }
         let damaged = |what| KeyringError::Damaged { what };
@@ -136,13 +138,14 @@ impl Keyring {
         }
         let signature = match (document.signed, document.version) {
             (None, UNSIGNED) => None,
-            (Some(SignatureDocument { revision: revision @ 1.., authority, signature }), SIGNED | CERTIFIED) => {
-                Some(Signature { revision, authority: VerifyingKey::new(profile, authority.0)?, bytes: signature.0 })
-            }
+            (
+                Some(SignatureDocument { revision: revision @ 1.., authority, signature }),
+                SIGNED | CERTIFIED | ROOTED,
+            ) => Some(Signature { revision, authority: VerifyingKey::new(profile, authority.0)?, bytes: signature.0 }),
             _ => return Err(damaged("its signature does not match its version")),
         };
         let succession = document.succession;
-        if succession.as_ref().map(|it| it.links.len()) != (document.version == CERTIFIED).then_some(epochs.len()) {
+        if succession.as_ref().map(|it| it.links.len()) != (document.version >= CERTIFIED).then_some(epochs.len()) {
             return Err(damaged("its certificates do not match its version and epochs"));
         }
         Ok(Self { profile, domain: document.domain, epochs, sources, signature, succession })

@@ -39,7 +39,7 @@ pub(super) struct Succession {
 pub(super) struct Link {
     authority: Hex,
     /// The signature that certifies this epoch's authority. The previous epoch's authority signs it, except that the
-    /// first epoch signs with its own private key.
+    /// first epoch's own private key, or the domain's root key, signs the first.
     certificate: Hex,
     /// The previous epoch's private key, encrypted to this epoch's public key; empty for the first epoch.
     previous_epoch: Hex,
@@ -75,7 +75,7 @@ impl Keyring {
             let authority = self.authority_of(private)?.verifying_key().as_bytes().to_vec();
             let message = self.certificate_message(public, &authority);
             let (certificate, previous_epoch) = match previous.map(|it| opened.private(&it.public)).transpose()? {
-                None => (possession::prove(private, &message)?, Vec::new()),
+                None => (possession::prove(self.domain, private, &message)?, Vec::new()),
                 Some(previous) => (
                     self.authority_of(previous)?.sign(&message)?.to_vec(),
                     self.encrypt_epoch(previous, public.as_bytes(), entropy)?,
@@ -144,6 +144,11 @@ impl Keyring {
         hex::encode(labelled_hash(self.profile, "keyring authority", authority))
     }
 
+    /// Whether a root key has certified the first authority.
+    pub(super) fn has_root_key(&self) -> bool {
+        self.links().first().is_some_and(|it| possession::has_root_key(self.profile, &it.certificate.0))
+    }
+
     fn links(&self) -> &[Link] {
         self.succession.as_ref().map_or(&[], |it| &it.links)
     }
@@ -162,7 +167,7 @@ impl Keyring {
             let message = self.certificate_message(public, &authority.0);
             let is_valid = match &issuer {
                 Some(issuer) => issuer.verifies(&message, &certificate.0),
-                None => possession::verifies(public, &message, &certificate.0),
+                None => possession::verifies(self.domain, public, &message, &certificate.0),
             };
             issuer = VerifyingKey::new(self.profile, authority.0.clone()).ok();
             if !is_valid || issuer.is_none() {

@@ -157,7 +157,10 @@ pub fn admit(registrar: &Client, directory: &Path, account: &Account) -> Result<
     let endpoints = Some(registrar.installation().addresses.clone()).filter(|it| !it.is_empty()).ok_or_else(|| {
         Failure::new(Code::Usage, "roles can't be enforced in a room that is not `up`").advise("Start `strongroom up`.")
     })?;
-    let (name, what) = (operator_name(&account.login), || "can't keep the identities of the console's users");
+    let (own_name, what) = (operator_name(&account.login), || "can't keep the identities of the console's users");
+    // The account is the person, and its user name only a label. An earlier release may have bound several to it.
+    let known = names_of(directory, &account.subject);
+    let name = known.first().filter(|_| !known.contains(&own_name)).cloned().unwrap_or(own_name);
     let (people, folder, bound) =
         (Home::create(directory).attempt(what)?, directory.join(&name), format!("{name}.subject"));
     match people.read_if_there(&bound).attempt(what)? {
@@ -170,7 +173,9 @@ pub fn admit(registrar: &Client, directory: &Path, account: &Account) -> Result<
     }
     let mut coordinator = Coordinator::open(registrar)?;
     let identity = register(&mut coordinator, registrar, &name, &account.roles)?;
-    record_login(&mut coordinator, registrar, &name, &account.login)?;
+    for login in known.iter().filter(|it| **it != name).chain([&account.login]) {
+        record_login(&mut coordinator, registrar, &name, login)?;
+    }
     let is_usable = Home::open(&folder).and_then(|home| home.identity("")).is_ok_and(|own| {
         let expired = own.certificate().validity.since_end(registrar.clock.wall());
         own.id().to_string() == identity && expired.is_none_or(|since| since < RENEWABLE)
@@ -189,6 +194,31 @@ pub fn admit(registrar: &Client, directory: &Path, account: &Account) -> Result<
         ..registrar.location.clone()
     };
     Ok(client)
+}
+
+/// The operators that are bound to an account's permanent id, sorted.
+fn names_of(directory: &Path, subject: &str) -> Vec<String> {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let name = |entry: std::fs::DirEntry| {
+        let name = entry.file_name().to_str()?.strip_suffix(".subject")?.to_owned();
+        (std::fs::read_to_string(entry.path()).ok()? == subject).then_some(name)
+    };
+    entries.filter_map(name).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// Removes the operators of an account that no longer has a role, and returns their names. One that can't be removed, such
+/// as the last approver, causes a warning.
+#[doc(hidden)]
+pub fn dismiss(registrar: &Client, directory: &Path, subject: &str) -> Vec<String> {
+    let names = names_of(directory, subject);
+    for name in &names {
+        let removed = Coordinator::open(registrar).and_then(|mut it| operators::remove(&mut it, name));
+        if let Some(failure) = removed.err().filter(|it| it.code() != Code::NotFound) {
+            registrar
+                .warn(format!("{name} has lost all roles at the identity provider: {}", failure.chain().join(": ")));
+        }
+    }
+    names
 }
 
 /// Binds a user name to the account's permanent id, if it is bound to the id by which the account was known before.

@@ -63,16 +63,9 @@ impl Coordinator {
 
     /// Warns if a command needs no approval only because guards are off. Any failure is left to the command itself.
     pub(crate) fn warn_if_unguarded(&mut self, command: &Command) {
-        let may_reduce = matches!(
-            command,
-            Command::SetContract(_)
-                | Command::PauseSource(_)
-                | Command::RetireSource(_)
-                | Command::SetDepotState(_)
-                | Command::SetFailover(_)
-                | Command::ChangeResidency(_)
-        );
-        if !may_reduce || !self.access().is_ok_and(|it| it.settings.needs_approvals) {
+        let is_routine =
+            matches!(command, Command::RecordDisclosure(_) | Command::ReportRestore(_) | Command::RequestRun(_));
+        if is_routine || !self.access().is_ok_and(|it| it.settings.needs_approvals) {
             return;
         }
         for summary in self.preview(vec![command.clone()], false, "the preview failed").unwrap_or_default().unguarded {

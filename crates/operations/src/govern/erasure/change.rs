@@ -53,7 +53,7 @@ pub struct ErasureChange {
     pub records: Vec<String>,
     /// The columns that are masked; empty for a withdrawal.
     pub columns: BTreeSet<String>,
-    /// The number of legal holds, which suspend it for the snapshots that they cover.
+    /// The number of legal holds, which keep the stored data, still masked.
     pub holds: u32,
     /// Whether it is withdrawn, and not added.
     pub withdraws: bool,

@@ -44,10 +44,31 @@ pub struct ErasureLine {
     #[serde(serialize_with = "text::time_or_null")]
     #[schemars(with = "Option<String>", extend("format" = "date-time"))]
     pub expires: Option<WallTime>,
-    /// The number of legal holds, which suspend it for the snapshots that they cover.
+    /// The number of legal holds, which keep the stored data, still masked.
     pub holds: u64,
     /// The depots that have not confirmed the source's latest erasures and deletions.
     pub pending_depots: Vec<String>,
+    #[serde(skip)]
+    copies: Copies,
+}
+
+/// What keeps copies of a source for longer than its retention says.
+#[derive(Clone, Default)]
+struct Copies {
+    /// The longest deletion delay of its depots.
+    delay_ms: u64,
+    /// A former agent that may still have its cache.
+    former_agent: Option<String>,
+}
+
+impl Copies {
+    fn of(coordinator: &mut Coordinator, source: SourceId) -> Result<Self, Failure> {
+        let delay_ms = coordinator.deletion_delay_ms(&source.to_string())?;
+        Ok(Self {
+            delay_ms,
+            former_agent: coordinator.former_agents()?.into_iter().find(|it| it.source == source).map(|it| it.name),
+        })
+    }
 }
 
 /// The names of the depots that are not lost, and have not carried out a source's current order.
@@ -80,12 +101,14 @@ pub fn list(client: &Client, source: Option<&str>) -> Result<Vec<ErasureLine>, F
         if list.active().next().is_some() {
             erasure_cache::remember(client, rows::name(&row), &list);
             let subject = coordinator.subject(&row)?;
-            sources.push((pending_depots(&mut coordinator, subject.state.source)?, subject, list));
+            let copies = Copies::of(&mut coordinator, subject.state.source)?;
+            sources.push((pending_depots(&mut coordinator, subject.state.source)?, copies, subject, list));
         }
     }
     drop(coordinator);
-    for (pending, subject, list) in &sources {
-        let mut own: Vec<ErasureLine> = list.active().map(|entry| ErasureLine::new(subject, entry, pending)).collect();
+    for (pending, copies, subject, list) in &sources {
+        let mut own: Vec<ErasureLine> =
+            list.active().map(|entry| ErasureLine::new(subject, entry, pending, copies)).collect();
         if subject.history.is_empty() {
             for line in &mut own {
                 line.forecast(subject, 0);
@@ -172,7 +195,7 @@ fn search(reader: &SnapshotReader, subject: &Subject, progress: &mut [SearchProg
 }
 
 impl ErasureLine {
-    fn new(subject: &Subject, entry: &ErasureEntry, pending_depots: &[String]) -> Self {
+    fn new(subject: &Subject, entry: &ErasureEntry, pending_depots: &[String], copies: &Copies) -> Self {
         Self {
             erasure: format!("{:016x}", entry.id),
             source: subject.name.clone(),
@@ -185,22 +208,42 @@ impl ErasureLine {
             expires: None,
             holds: subject.state.holds.len() as u64,
             pending_depots: pending_depots.to_vec(),
+            copies: copies.clone(),
         }
     }
 
     /// Sets the state of data that is in no snapshot after the one with this sequence number.
-    fn forecast(&mut self, Subject { state, history, .. }: &Subject, sequence: u64) {
+    fn forecast(&mut self, Subject { state, history, suspects, .. }: &Subject, sequence: u64) {
         // The next snapshot stores the journal in which the record was deleted.
         let sequence = sequence + u64::from(state.policy.as_ref().is_some_and(BackupPolicy::is_continuous));
         let locked = state.reports.iter().filter_map(|(_, report, _)| report.locked_until).max();
         let is_stored = history.first().is_some_and(|oldest| oldest.sequence <= sequence);
-        let until = is_stored.then(|| stored_until(state, history, sequence)).transpose().map(|it| it.max(locked));
+        let delayed = |time| strongroom_retention::later(time, self.copies.delay_ms);
+        let until =
+            is_stored.then(|| stored_until(state, history, sequence).map(delayed)).transpose().map(|it| it.max(locked));
+        // A retained snapshot keeps the packs of all earlier ones in its chain.
+        let chain_end =
+            history.iter().find(|it| it.is_full && it.sequence > sequence).map_or(u64::MAX, |it| it.sequence);
+        let is_suspect = !suspects.state.open().is_empty() && suspects.state.kept().numbers().any(|it| it < chain_end);
+        let obstacle = match &self.copies.former_agent {
+            Some(agent) => Some(format!("the former agent {agent} may still have it in its cache")),
+            None => {
+                (is_stored && is_suspect).then(|| "an open suspect finding keeps a snapshot with the data".to_owned())
+            }
+        };
         let indefinite = |why: &str| ("indefinite", format!("no expiry date: {why}"));
         let rules = state.policy.as_ref().map(crate::govern::policy::format::keep).unwrap_or_default();
-        let cause =
-            |time| if locked == Some(time) { "an Object Lock".to_owned() } else { format!("the retention ({rules})") };
-        self.expires = until.ok().flatten();
+        let delay = if self.copies.delay_ms > 0 { " and a depot's deletion delay" } else { "" };
+        let cause = |time| {
+            if locked == Some(time) {
+                "a deletion delay or an Object Lock".to_owned()
+            } else {
+                format!("the retention ({rules}){delay}")
+            }
+        };
+        self.expires = until.ok().flatten().filter(|_| obstacle.is_none());
         (self.state, self.status) = match until {
+            Ok(_) if obstacle.is_some() => indefinite(&obstacle.unwrap_or_default()),
             Ok(Some(time)) => {
                 ("expires", format!("the last stored copy expires by {} under {}", text::time(time), cause(time)))
             }

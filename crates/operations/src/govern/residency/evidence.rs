@@ -87,7 +87,7 @@ pub(super) fn write(
 pub(crate) fn verify(
     mut file: impl BufRead,
     trusted: &TrustedKeys,
-    earlier: Option<&Checkpoint>,
+    earlier: &[Checkpoint],
 ) -> Result<(Report, PlacementAt), Failure> {
     let (mut line, unreadable) = (String::new(), || "the evidence can't be read");
     file.by_ref().take(CLAIM_BYTES_MAX).read_line(&mut line).attempt(unreadable)?;
@@ -99,7 +99,8 @@ pub(crate) fn verify(
         ));
     }
     let at = WallTime::parse(&claimed.at).ok_or_else(|| refuted("its time is malformed"))?;
-    let (mut verifier, mut history) = (ExportVerifier::new(trusted, earlier), History::new(claimed.source_id, at));
+    let (mut verifier, mut history) =
+        (ExportVerifier::extending(trusted, earlier), History::new(claimed.source_id, at));
     for line in ExportLines::new(file) {
         if let Some((leaf, event)) = verifier.push_event(&line.attempt(unreadable)?).map_err(refuted)? {
             history.observe(leaf.0, &event);

@@ -36,6 +36,48 @@ pub struct PlacementReport {
     pub evidence: Option<String>,
 }
 
+/// A [`PlacementReport`] with the copies in the caches of former agents.
+#[derive(Serialize, schemars::JsonSchema)]
+#[doc(hidden)]
+pub struct PlacementWithAgents {
+    /// The copies in depots.
+    #[serde(flatten)]
+    pub report: PlacementReport,
+    /// Without `--at`: the agents that the source has left, and that have not confirmed the deletion of their cache.
+    pub former_agents: Vec<CachedCopy>,
+}
+
+/// A former agent's cache, from which all records can be read without a key.
+#[derive(Serialize, schemars::JsonSchema)]
+#[doc(hidden)]
+pub struct CachedCopy {
+    /// The agent's name.
+    pub agent: String,
+    /// The jurisdiction of its site.
+    pub jurisdiction: String,
+    /// Whether the policy forbids copies there.
+    pub forbidden: bool,
+    /// Whether the agent was removed, so that its directory must be deleted by hand.
+    pub removed: bool,
+}
+
+impl PlacementWithAgents {
+    /// Adds the former agents to a report about the present.
+    pub fn new(client: &Client, report: PlacementReport, is_present: bool) -> Result<Self, Failure> {
+        let all = if is_present { Coordinator::look(client)?.former_agents()? } else { Vec::new() };
+        let own = all.into_iter().filter(|it| it.source == report.placement.source_id);
+        let former_agents = own
+            .map(|it| CachedCopy {
+                agent: it.name,
+                jurisdiction: it.jurisdiction,
+                forbidden: it.is_forbidden,
+                removed: it.is_retired,
+            })
+            .collect();
+        Ok(Self { report, former_agents })
+    }
+}
+
 /// The end of the period that a text names, or the present if that is earlier.
 fn moment(client: &Client, text: &str) -> Result<WallTime, Failure> {
     let now = client.clock.wall();

@@ -11,6 +11,16 @@ use strongroom_residency::messages::{Change, SourceResidency};
 use super::Coordinator;
 
 impl Coordinator {
+    /// The longest time for which a depot keeps its copy of a source after an order to delete it, by its latest inventory.
+    #[doc(hidden)]
+    pub fn deletion_delay_ms(&mut self, source: &str) -> Result<u64, Failure> {
+        let holdings = self.residency(source)?.holdings.into_iter().filter(|(_, it)| it.removed.is_none());
+        let delay = |it: strongroom_residency::inventory::Stated| {
+            Some(strongroom_retention::elapsed_ms(it.wall, it.signed.inventory.locked_until?))
+        };
+        Ok(holdings.filter_map(|(_, it)| delay(it.stated?)).max().unwrap_or_default())
+    }
+
     /// Returns `None` if the leader is too old to have residency.
     pub(crate) fn residency_document<T: serde::de::DeserializeOwned>(
         &mut self,

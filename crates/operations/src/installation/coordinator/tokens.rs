@@ -64,7 +64,11 @@ pub fn generate(coordinator: &Coordinator, client: &Client) -> Result<JoinToken,
 
 /// Makes a token valid for one use.
 pub fn register(coordinator: &mut Coordinator, token: &JoinToken, wanted: &Wanted) -> Result<(), Failure> {
-    let mint = MintToken {
+    coordinator.execute(command(token, wanted), "can't create the token")
+}
+
+pub(crate) fn command(token: &JoinToken, wanted: &Wanted) -> Command {
+    Command::MintToken(MintToken {
         token: token.id().0.to_vec(),
         secret_sha256: token.secret_hash().to_vec(),
         role: wanted.role.to_owned(),
@@ -73,6 +77,5 @@ pub fn register(coordinator: &mut Coordinator, token: &JoinToken, wanted: &Wante
         name_hint: wanted.name.clone(),
         life_ms: text::ms(Duration::from_secs(wanted.life * 60)),
         renews: wanted.renews.clone(),
-    };
-    coordinator.execute(Command::MintToken(mint), "can't create the token")
+    })
 }

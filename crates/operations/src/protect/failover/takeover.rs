@@ -399,7 +399,10 @@ impl Takeover {
                 (Some(taken.totals.snapshot.to_string()), taken.protected);
         }
         let finish = FinishMove { name, is_failover: state.is_failover, recovery: state.recovery };
-        self.step(cx, Step::Finish(finish), "has moved, but that was not recorded")
+        self.step(cx, Step::Finish(finish), "has moved, but that was not recorded")?;
+        // This only hastens the deletion of the former agent's cache.
+        drop(Coordinator::look(cx.client).and_then(|mut it| it.former_agents()));
+        Ok(())
     }
 }
 

@@ -1,13 +1,14 @@
-//! Snapshots that a source's former agent took and never sent. They can't enter the history, and stay readable on its host
-//! until they are discarded.
+//! Snapshots and transactions that a source's former agent has and never sent. They can't enter the history, and stay
+//! readable on its host until they are discarded. Without any, the agent deletes its cache by itself.
 
 use serde::Serialize;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_proto::common::v1::{JobKind, JobRequest, JobStep};
-use strongroom_proto::operators::v1::SourceRow;
+use strongroom_model::former_agents::{FormerAgent, Unconfirmed};
+use strongroom_proto::common::v1::{JobKind, JobRequest, JobResult, JobStep};
+use strongroom_proto::operators::v1::{GetPendingAgentsRequest, SourceRow};
 
 use crate::Client;
 use crate::installation::client::new_run;
@@ -39,12 +40,33 @@ pub(super) fn here(
     not_stored(coordinator, row, client.installation().agent_files.spooled_snapshots(folder, id_of(row)?)?)
 }
 
-/// The unsent snapshots that the former agent reports; none while it is not connected.
+/// The former agent's report; `None` while it is not connected.
+fn ask_former_agent(coordinator: &mut Coordinator, source: Vec<u8>) -> Result<Option<JobResult>, Failure> {
+    ask_once(
+        coordinator,
+        &JobRequest { job: source.clone(), source, kind: JobKind::Unsent.into(), ..JobRequest::default() },
+    )
+}
+
+/// The unsent snapshots that the former agent reports.
 pub(crate) fn of_former_agent(coordinator: &mut Coordinator, row: &SourceRow) -> Result<Vec<SnapshotId>, Failure> {
-    let source = bytes(&row.source)?;
-    let request = JobRequest { job: source.clone(), source, kind: JobKind::Unsent.into(), ..JobRequest::default() };
-    let waiting = ask_once(coordinator, &request)?.and_then(|result| serde_json::from_slice(&result.totals).ok());
-    not_stored(coordinator, row, waiting.unwrap_or_default())
+    let report = ask_former_agent(coordinator, bytes(&row.source)?)?;
+    not_stored(coordinator, row, report.and_then(|it| serde_json::from_slice(&it.totals).ok()).unwrap_or_default())
+}
+
+/// The number of unsent journal segments that the former agent reports.
+pub(crate) fn segments_of_former_agent(coordinator: &mut Coordinator, source: SourceId) -> Result<u64, Failure> {
+    Ok(ask_former_agent(coordinator, source.0.to_vec())?.map_or(0, |it| it.warnings.into()))
+}
+
+impl Coordinator {
+    /// The agents that may still have records of a source that has left them. Asking reminds them to delete those.
+    pub(crate) fn former_agents(&mut self) -> Result<Vec<FormerAgent>, Failure> {
+        let unconfirmed: Option<Unconfirmed> = self.document("can't list the former agents", |mut rpc| async move {
+            rpc.get_pending_agents(GetPendingAgentsRequest {}).await
+        })?;
+        Ok(unconfirmed.unwrap_or_default().former)
+    }
 }
 
 /// Has this host's agent stop using a source's files. Returns whether it did within the client's timeout.
@@ -76,10 +98,7 @@ pub(super) fn release(
 pub(super) fn remove_local_snapshots(client: &Client, folder: &AgentFolder, source: SourceId) -> Result<(), Failure> {
     let what = || format!("can't remove the local snapshots of source {source} from {}", folder.path().display());
     client.installation().agent_files.discard_spool(folder, source)?;
-    match std::fs::remove_dir_all(folder.path().join(AgentFolder::cache_of(source))) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        removed => removed.attempt(what),
-    }
+    folder.remove_cache(source).attempt(what)
 }
 
 /// The removal of a moved source's snapshots from its former agent.
@@ -89,6 +108,8 @@ pub struct Discard {
     pub source: String,
     /// The snapshots that exist only on this host.
     pub unsent: Vec<SnapshotId>,
+    /// The journal segments that a depot may lack. Each has at least a part of a transaction.
+    pub unsent_segments: usize,
     /// Whether they were removed.
     pub done: bool,
     #[serde(skip)]
@@ -110,7 +131,8 @@ impl Discard {
             return Err(Failure::new(Code::FailoverBlocked, what).advise("Run this on the host of its former agent."));
         }
         let unsent = here(client, &mut coordinator, &folder, &row)?;
-        Ok(Self { source: name(&row).to_owned(), unsent, done: false, row, folder })
+        let unsent_segments = client.installation().agent_files.unconfirmed_segments(&folder, id_of(&row)?)?;
+        Ok(Self { source: name(&row).to_owned(), unsent, unsent_segments, done: false, row, folder })
     }
 
     /// Removes the snapshots. The connection details stay, for the way back.
@@ -121,6 +143,6 @@ impl Discard {
             // A stopped agent has nothing to release.
             release(&client.with_timeout(POLL_INTERVAL), &mut Coordinator::look(client)?, &self.row, true)?;
         }
-        Ok(())
+        Coordinator::look(client)?.former_agents().map(drop)
     }
 }

@@ -20,7 +20,7 @@ pub struct ResidencySeen {
     pub agent_refusal: Option<String>,
     /// What agents and depots refuse although the coordinator orders it.
     pub refusals: Vec<String>,
-    /// The depots in which Object Lock keeps a forbidden copy, with the end of that lock.
+    /// The depots in which a deletion delay or Object Lock keeps the copy, with the end of that lock.
     pub locked_depots: BTreeMap<String, String>,
 }
 
@@ -49,9 +49,10 @@ fn forbidden_copy(source: &SourceSeen, depot: &str) -> (String, String) {
     let (name, residency) = (&source.name, source.residency.as_ref());
     let what = format!("depot {depot} holds copies of it in a jurisdiction that its policy forbids");
     match residency.and_then(|it| it.locked_depots.get(depot)) {
-        Some(until) => {
-            (format!("{what}; Object Lock keeps them until {until}"), "They are removed when the lock ends.".to_owned())
-        }
+        Some(until) => (
+            format!("{what}; its deletion delay or Object Lock keeps them until {until}"),
+            "They are removed when the lock ends.".to_owned(),
+        ),
         None if residency.is_none_or(|it| !it.active) => {
             (what, "Upgrade all hosts, and have the copies removed: strongroom policy activate".to_owned())
         }
