@@ -1,5 +1,6 @@
 //! Logging in: by a one-time link, or with an account and then a one-time password.
 
+mod assertion;
 mod ldap;
 mod oidc;
 

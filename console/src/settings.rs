@@ -67,8 +67,10 @@ pub(crate) struct Oidc {
     pub(crate) issuer: String,
     /// The console's client id. Required.
     pub(crate) client_id: String,
-    /// A file whose first line is the client secret, or its URL in Vault. Required.
-    pub(crate) client_secret_file: PathBuf,
+    /// A file whose first line is the client secret, or its URL in Vault.
+    pub(crate) client_secret_file: Option<PathBuf>,
+    /// Instead of a secret: a PEM file with the client's certificate and its unencrypted RSA key.
+    pub(crate) client_certificate_file: Option<PathBuf>,
     /// The scopes to request. Default: `openid profile email`, and `groups` unless the provider lists its scopes without it.
     pub(crate) scopes: Option<String>,
     /// The claim with the user name. Default: `preferred_username`.
@@ -150,8 +152,10 @@ impl Settings {
         paths.extend(self.targets.values_mut().map(|it| &mut it.password_file));
         paths.extend(self.restore_targets.values_mut().map(|it| &mut it.password_file));
         paths.extend([&mut self.identity, &mut self.key]);
-        let of_oidc = self.oidc.iter_mut().flat_map(|it| [Some(&mut it.client_secret_file), it.ca_file.as_mut()]);
-        for path in paths.into_iter().flatten().chain(of_oidc.flatten()) {
+        if let Some(oidc) = &mut self.oidc {
+            paths.extend([&mut oidc.client_secret_file, &mut oidc.client_certificate_file, &mut oidc.ca_file]);
+        }
+        for path in paths.into_iter().flatten() {
             // A secret in Vault is named by a URL.
             if !path.to_string_lossy().contains("://") {
                 *path = base.join(&path);
@@ -181,6 +185,12 @@ impl Settings {
                 "[roles], `totp` and `directory` need [oidc] or [ldap]",
             ),
             (self.url.as_ref().is_some_and(|url| !is_origin(url)), "`url` must be https://HOST[:PORT], without a path"),
+            (
+                self.oidc
+                    .as_ref()
+                    .is_some_and(|it| it.client_secret_file.is_some() == it.client_certificate_file.is_some()),
+                "[oidc] needs either `client_secret_file` or `client_certificate_file`",
+            ),
             (self.oidc.as_ref().is_some_and(|it| !is_private(&it.issuer)), "the issuer must be an https:// URL"),
             (
                 self.ldap.as_ref().is_some_and(|it| !is_ldap(it)),

@@ -23,6 +23,8 @@
 
 mod split;
 mod arguments;
+#[doc(hidden)]
+pub mod deletions;
 mod error;
 pub(crate) mod coordinator_client;
 mod health;

@@ -12,7 +12,6 @@
 //! ```
 
 mod ledger;
-mod local;
 #[cfg(test)]
 mod tests;
 
@@ -22,7 +21,6 @@ use std::time::Duration;
 
 use ledger::Ledger;
 pub(crate) use ledger::{Admission, Scope};
-pub use local::{LocalDeletions, PendingDeletion};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::time::{MonotonicTime, WallTime};
@@ -35,11 +33,11 @@ use crate::server::Refusal;
 
 const DIRECTORY: &str = "deletions";
 const CLOCK: &str = "deletions/clock";
-const WITHDRAWN: &str = "deletions/withdrawn";
+pub(crate) const WITHDRAWN: &str = "deletions/withdrawn";
 /// How often the counted time is saved. A restart makes deletions wait this much longer.
 const SAVE_INTERVAL: Duration = Duration::from_mins(1);
 /// The ledger of the cluster's state backups, which belong to no source.
-const CLUSTER: SourceId = SourceId([0; 16]);
+pub(crate) const CLUSTER: SourceId = SourceId([0; 16]);
 
 /// A depot's delay, and the deletions that wait for it.
 pub(crate) struct DeletionDelay {
@@ -169,12 +167,12 @@ impl DeletionDelay {
 }
 
 /// A marker that can't be read counts as present.
-fn is_withdrawn(home: &Home) -> bool {
+pub(crate) fn is_withdrawn(home: &Home) -> bool {
     home.path().join(WITHDRAWN).try_exists().unwrap_or(true)
 }
 
 /// The counted time and the ledgers.
-fn load(home: &Home) -> (u64, BTreeMap<SourceId, Ledger>) {
+pub(crate) fn load(home: &Home) -> (u64, BTreeMap<SourceId, Ledger>) {
     let read = |path: &str| home.read_if_there(path).ok().flatten();
     let counted_ms = read(CLOCK).and_then(|text| text.trim().parse().ok()).unwrap_or_default();
     let ledger_of = |entry: std::fs::DirEntry| {

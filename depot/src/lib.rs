@@ -7,13 +7,12 @@
 //! a program, and `embedded` runs it inside a command.
 
 pub mod daemon;
-#[doc(hidden)]
-pub mod delay;
 pub mod embedded;
 pub mod gc;
 pub mod integrity;
 pub mod server;
 mod codes;
+mod delay;
 #[cfg(test)]
 #[path = "../../crates/repository/src/testing.rs"]
 mod testing;

@@ -179,7 +179,7 @@ fn slow_an_approval_in_a_stopped_room_expires_by_the_wall_clock() {
 }
 
 /// The code for some steps from now, computed by Python's own HMAC and Base32.
-fn code(place: &Place, steps: i32) -> String {
+pub(crate) fn code(place: &Place, steps: i32) -> String {
     let script = "import base64, hmac, sys, time
 step = int(time.time()) // 30 + int(sys.argv[2])
 mac = hmac.digest(base64.b32decode(open(sys.argv[1]).read().strip()), step.to_bytes(8, 'big'), 'sha1')

@@ -187,7 +187,7 @@ fn slow_erasing_a_source_ends_its_undos_but_not_those_of_a_namesake() {
 }
 
 #[test]
-fn a_hold_wins_and_the_list_follows_the_data_until_it_expires() {
+fn a_hold_preserves_and_the_list_follows_the_data_until_it_expires() {
     let place = room();
     run(&place, ADD).done();
     change(&place, "UPDATE person SET name = 'Zoe-planted-Vexley' WHERE id = 300");
@@ -197,10 +197,10 @@ fn a_hold_wins_and_the_list_follows_the_data_until_it_expires() {
     assert!(run(&place, "erasure ls").done().out.contains("under the retention ("));
     let hold = place.json(&["hold", "add", "hr@latest~2", "--reason", "case"]);
     assert_eq!(listed(&place)["state"], "held");
-    assert!(shows(&place, "find hr@latest~2 person:300") && !shows(&place, "find hr@latest~1 person:300"));
+    assert!(!shows(&place, "find hr@latest~2 person:300") && !shows(&place, "find hr@latest~1 person:300"));
     for line in ["diff hr@latest~2 hr@latest~1", "revert hr@latest~1 --to sqlite:hr.db --plan", "ls hr@latest~2 person"]
     {
-        assert!(run(&place, line).err.contains("a legal hold suspends the erasures"), "{line}");
+        assert!(!run(&place, line).out.contains("Vexley"), "{line}");
     }
     run(&place, &format!("hold release {} --reason closed --yes", hold["hold"].as_str().unwrap())).done();
     run(&place, &format!("{RESCUE} --snapshot hr@latest~2 --to sqlite:rescued.db")).done();
@@ -316,11 +316,14 @@ fn an_erasure_that_would_mask_nothing_is_refused() {
 }
 
 #[test]
-fn secrets_are_hidden_in_text_unless_they_are_revealed() {
+fn secrets_are_hidden_unless_they_are_revealed() {
     let place = room();
     let has_token = |line: &str| run(&place, line).done().out.contains("planted-token");
     for line in ["find hr@latest person:300 --history", "ls hr@latest person", "diff hr@latest~1 hr@latest --records"] {
-        assert_eq!(["", " --json", " --show-secrets"].map(|it| has_token(&format!("{line}{it}"))), [false, true, true]);
+        assert_eq!(
+            ["", " --json", " --show-secrets"].map(|it| has_token(&format!("{line}{it}"))),
+            [false, false, true]
+        );
     }
     assert!(run(&place, "audit export").done().out.contains("secret.reveal"));
     let restored = place.json(&["restore", "hr@latest~1", "--record", "person:300", "--to", "sqlite:hr.db", "--yes"]);

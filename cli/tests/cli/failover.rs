@@ -116,7 +116,9 @@ fn the_region_loss_runbook_works_as_written_there_and_back() {
         let findings = status.first().and_then(|it| it["findings"].as_array());
         findings.is_some_and(|it| it.len() == 1 && it[0]["kind"] == "standby_unavailable")
     });
-    follow(&place, &steps.next().unwrap()).done();
+    // Berlin has nothing unsent, so its agent deletes its cache, and the step for unsent snapshots finds none.
+    let step = steps.next().unwrap();
+    wait_for(&place, "the deletion of the cache", || follow(&place, &step).err.contains("no cached snapshot"));
     assert!(follow(&place, &steps.next().unwrap()).done().out.contains("has moved to agent berlin"));
     assert_eq!(notes(&place, "cmdb.db"), "saved,written in Paris");
     wait_for(&place, "a healthy cluster", || place.run(&["status"]).code == Some(0));

@@ -19,6 +19,7 @@ use strongroom_operations::installation::secret::first_line_of_file;
 use url::{Url, form_urlencoded};
 
 use super::Authenticated;
+use super::assertion::{ASSERTION_TYPE, Assertion};
 use crate::http::{Request, Response};
 use crate::login_state::Started;
 use crate::settings::{Oidc, is_private};
@@ -148,24 +149,32 @@ pub(super) fn finish(console: &Console, provider: &Oidc, request: &Request) -> R
         refused(format!("the provider answered {}", why.as_deref().unwrap_or("without a code")))
     })?;
     let discovery = discover(provider)?;
-    let form = [
+    let now_s = console.client.clock.wall().0 / 1_000_000;
+    let mut form = form_urlencoded::Serializer::new(String::new());
+    form.extend_pairs([
         ("grant_type", "authorization_code"),
         ("code", code),
         ("redirect_uri", &callback(console)),
         ("code_verifier", &started.verifier),
-    ];
-    let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
-    let redemption = request_to(provider, Method::POST, &discovery.token_endpoint)?
-        .basic_auth(encoded(&provider.client_id), Some(encoded(&first_line_of_file(&provider.client_secret_file)?)))
-        .header(reqwest::header::CONTENT_TYPE, "application/x-www-form-urlencoded")
-        .body(form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish());
+    ]);
+    let mut redemption = request_to(provider, Method::POST, &discovery.token_endpoint)?;
+    let client = provider.client_id.as_str();
+    if let Some(file) = &provider.client_certificate_file {
+        let id = &new_secret(&console.client)?;
+        let assertion = Assertion { client, token_endpoint: &discovery.token_endpoint, id, now_s }.sign(file);
+        form.extend_pairs([
+            ("client_id", client),
+            ("client_assertion_type", ASSERTION_TYPE),
+            ("client_assertion", &assertion.map_err(refused)?),
+        ]);
+    } else if let Some(file) = &provider.client_secret_file {
+        let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+        redemption = redemption.basic_auth(encoded(client), Some(encoded(&first_line_of_file(file)?)));
+    }
+    let redemption =
+        redemption.header(reqwest::header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(form.finish());
     let tokens: Tokens = fetch("the token request", redemption)?;
-    let expected = Expected {
-        issuer: &discovery.issuer,
-        client: &provider.client_id,
-        nonce: &started.nonce,
-        now_s: console.client.clock.wall().0 / 1_000_000,
-    };
+    let expected = Expected { issuer: &discovery.issuer, client, nonce: &started.nonce, now_s };
     let mut claims = vec![validate(&tokens.id_token, &expected).map_err(refused)?];
     let username = provider.username_claim.as_deref().unwrap_or("preferred_username");
     // Entra ID's user info has no groups.
@@ -219,7 +228,8 @@ fn groups_advice(provider: &Oidc, claims: &[Value]) -> Option<&'static str> {
         if is_entra(claims) {
             "An administrator can assign you an app role, or add the groups claim to the application's ID token."
         } else {
-            "An administrator can add you to a group, or check `scopes` and `groups_claim` in the console's settings."
+            "An administrator can add you to a group, or check `scopes` and `groups_claim` in the console's settings. \
+             Keycloak sends groups only if the client has a Group Membership mapper."
         }
     })
 }
@@ -261,6 +271,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_flag_is_true_also_as_text() {
+        let flags = [json!(true), json!("1"), json!("true"), json!("0"), json!(false)];
+        assert_eq!(flags.map(|it| is_true(&[json!({ "xms_edov": it })], "xms_edov")), [true, true, true, false, false]);
+    }
 
     #[test]
     fn a_token_of_another_issuer_client_or_login_is_refused() {

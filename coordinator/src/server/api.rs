@@ -22,6 +22,7 @@ mod members;
 mod notifications;
 mod outlook;
 mod preview;
+mod replies;
 mod residency;
 mod retention;
 mod rows;
@@ -43,22 +44,23 @@ use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::{Failure, JobRequest};
 use strongroom_proto::operators::v1::operators_server::Operators;
 use strongroom_proto::operators::v1::{
-    AskAgentReply, BackupPart, BackupRequest, ChangeMembersRequest, DenialsSeen, DocumentReply, Done, Events,
-    ExecuteReply, ExecuteRequest, FindEventsReply, FindEventsRequest, GetAccessRequest, GetCheckpointReply,
-    GetCheckpointRequest, GetCountsReply, GetCountsRequest, GetGuardsRequest, GetJurisdictionReply,
-    GetJurisdictionRequest, GetKeyChallengeRequest, GetKeysRequest, GetOutlookReply, GetOutlookRequest,
-    GetPendingAgentsRequest, GetResidencyReply, GetResidencyRequest, GetRetentionReply, GetRetentionRequest,
-    GetSourceReply, GetSourceRequest, Jurisdiction, ListEventsReply, ListEventsRequest, ListReply, ListRequest,
-    PreviewRequest, ProveEventReply, ProveEventRequest, RunsSeen, ShareNotificationsRequest,
-    Standing as StandingMessage, StatusReply, StatusRequest, TakeLeaseReply, TakeLeaseRequest,
-    TransferLeadershipRequest, WatchDenialsRequest, WatchEventsRequest, WatchRunsRequest, ask_agent_reply,
-    document_reply, execute_reply, execute_request, find_events_reply, get_checkpoint_reply, get_counts_reply,
+    AskAgentReply, BackupPart, BackupRequest, ChangeMembersRequest, DenialsSeen, DocumentReply, Events, ExecuteReply,
+    ExecuteRequest, FindEventsReply, FindEventsRequest, GetAccessRequest, GetCheckpointReply, GetCheckpointRequest,
+    GetCountsReply, GetCountsRequest, GetGuardsRequest, GetJurisdictionReply, GetJurisdictionRequest,
+    GetKeyChallengeRequest, GetKeysRequest, GetOutlookReply, GetOutlookRequest, GetPendingAgentsRequest,
+    GetResidencyReply, GetResidencyRequest, GetRetentionReply, GetRetentionRequest, GetSourceReply, GetSourceRequest,
+    Jurisdiction, ListEventsReply, ListEventsRequest, ListReply, ListRequest, PreviewRequest, ProveEventReply,
+    ProveEventRequest, RunsSeen, ShareNotificationsRequest, Standing as StandingMessage, StatusReply, StatusRequest,
+    TakeLeaseReply, TakeLeaseRequest, TransferLeadershipRequest, WatchDenialsRequest, WatchEventsRequest,
+    WatchRunsRequest, ask_agent_reply, execute_request, find_events_reply, get_checkpoint_reply, get_counts_reply,
     get_jurisdiction_reply, get_outlook_reply, get_residency_reply, get_retention_reply, get_source_reply,
     list_events_reply, list_reply, prove_event_reply, take_lease_reply,
 };
 use tonic::{Request, Response, Status};
 pub(in crate::server) use watch::Follow;
 use watch::Watches;
+
+use self::replies::{document, reply};
 
 use super::checkpoints;
 use super::engine::Engine;
@@ -586,20 +588,6 @@ impl Operators for OperatorService {
             self.backups.clone().ok_or_else(|| Status::unimplemented("this member does not serve state backups"))?;
         Ok(Response::new(backups.follow(self.engine.clone(), peer)))
     }
-}
-
-fn document(result: Result<impl serde::Serialize, Failure>) -> Response<DocumentReply> {
-    let json = result.and_then(|it| serde_json::to_vec(&it).map_err(|error| rejected("malformed", &error.to_string())));
-    let result = json.map_or_else(document_reply::Result::Failure, document_reply::Result::Document);
-    Response::new(DocumentReply { result: Some(result) })
-}
-
-fn reply(result: Result<u64, Failure>) -> ExecuteReply {
-    let result = match result {
-        Ok(index) => execute_reply::Result::Done(Done { index }),
-        Err(failure) => execute_reply::Result::Failure(failure),
-    };
-    ExecuteReply { result: Some(result) }
 }
 
 #[cfg(test)]

@@ -80,7 +80,7 @@ impl Effect for ConfirmTask {
                 sources.iter().try_for_each(|source| cx.put::<AgentEpochs>(source, &(self.agent, *epoch)))?;
             }
             CompletedTask::Erasure(source)
-                if cx.has_level(super::former_agents::LEVEL)?
+                if cx.has_level(strongroom_core::features::FeatureLevel::CONTROLS)?
                     && cx.change.get::<Forgotten>(source)?.is_none_or(|it| it.erased.is_none()) =>
             {
                 let mut agents = cx.change.get::<FormerAgents>(source)?.unwrap_or_default();

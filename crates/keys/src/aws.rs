@@ -130,3 +130,12 @@ impl Provider for Kms {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_partition_has_its_own_domain() {
+        let domains = ["eu-central-1", "eusc-de-east-1", "cn-north-1"].map(super::domain_of);
+        assert_eq!(domains, ["amazonaws.com", "amazonaws.eu", "amazonaws.com.cn"]);
+    }
+}

@@ -3,16 +3,38 @@
 It refuses the scope `groups` (AADSTS650053, as reported in docmost/docmost #1701). Its ID tokens have `tid` and `oid`,
 and by default neither `groups` nor `roles` (Microsoft, "Configure group claims and app roles in tokens").
 
-Options: `claims` adds claims to the next ID tokens. The client is `backup`, with the secret `secret`.
+Options: `claims` adds claims to the next ID tokens. The client is `backup`, with the secret `secret`, or with the
+certificate in the PEM file that the option `certificate` names (Microsoft, "Certificate credentials").
 """
 
 import base64
+import hashlib
 import json
-from urllib.parse import urlencode
+import subprocess
+import tempfile
+from urllib.parse import parse_qsl, urlencode
 
 from standin import BASIC, Request, Response, Service, serve
 
 SCOPES = ["openid", "profile", "email", "offline_access"]
+
+
+def decoded(part: str) -> bytes:
+    return base64.urlsafe_b64decode(part + "==")
+
+
+def is_signed(assertion: str, certificate: str) -> bool:
+    """Whether OpenSSL accepts the signature, and the header names the certificate."""
+    signed, _, signature = assertion.rpartition(".")
+    header = json.loads(decoded(signed.split(".")[0]))
+    der = subprocess.check_output(["openssl", "x509", "-in", certificate, "-outform", "DER"])
+    with tempfile.NamedTemporaryFile() as file:
+        file.write(decoded(signature))
+        file.flush()
+        options = ["-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:32", "-signature", file.name]
+        command = ["openssl", "dgst", "-sha256", "-prverify", certificate, *options]
+        verified = subprocess.run(command, input=signed.encode(), capture_output=True, check=False).returncode == 0
+    return verified and header["alg"] == "PS256" and decoded(header["x5t#S256"]) == hashlib.sha256(der).digest()
 
 
 class Entra(Service):
@@ -38,7 +60,15 @@ class Entra(Service):
         return Response(b"", 302, {"Location": f"{request.get('redirect_uri')}?{query}"})
 
     def token(self, request: Request, issuer: str) -> Response:
-        if request.headers.get("Authorization") != BASIC:
+        form = dict(parse_qsl(request.body.decode()))
+        if assertion := form.get("client_assertion"):
+            stated = json.loads(decoded(assertion.split(".")[1]))
+            names = [form["client_id"], stated["iss"], stated["sub"], stated["aud"]]
+            is_current = stated["nbf"] <= self.clock() < stated["exp"]
+            is_ours = names == ["backup", "backup", "backup", f"{issuer}/token"]
+            if not (is_ours and is_current and is_signed(assertion, self.options["certificate"])):
+                return Response({"error": "invalid_client", "error_description": "AADSTS700027: wrong assertion"}, 401)
+        elif request.headers.get("Authorization") != BASIC:
             return Response({"error": "invalid_client", "error_description": "AADSTS7000215: wrong secret"}, 401)
         claims = {"iss": issuer, "aud": "backup", "nonce": self.nonce, "exp": int(self.clock()) + 600}
         claims |= {"tid": "tenant", "oid": "object", **self.options.get("claims", {})}

@@ -23,7 +23,7 @@ pub(crate) enum Scope {
 
 impl Scope {
     /// What the depot was ordered to do.
-    pub(super) const fn order(self) -> &'static str {
+    pub(crate) const fn order(self) -> &'static str {
         match self {
             Self::Garbage => "delete snapshots",
             Self::WholeCopy => "delete its whole copy",
@@ -36,7 +36,7 @@ impl Scope {
 
 /// The pending deletions of one source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Ledger(BTreeMap<Scope, Order>);
+pub(crate) struct Ledger(BTreeMap<Scope, Order>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Order {
@@ -59,9 +59,9 @@ pub(crate) struct Admission {
 }
 
 /// An order that still waits.
-pub(super) struct Summary {
-    pub(super) scope: Scope,
-    pub(super) wait_ms: u64,
+pub(crate) struct Summary {
+    pub(crate) scope: Scope,
+    pub(crate) wait_ms: u64,
     pub(super) is_alarming: bool,
 }
 
@@ -123,7 +123,7 @@ impl Ledger {
         self.0.values_mut().flat_map(|it| it.since_ms.values_mut())
     }
 
-    pub(super) fn summaries(&self, now_ms: u64, delay_ms: u64) -> impl Iterator<Item = Summary> {
+    pub(crate) fn summaries(&self, now_ms: u64, delay_ms: u64) -> impl Iterator<Item = Summary> {
         self.0.iter().filter_map(move |(scope, order)| {
             let wait_ms = delay_ms.saturating_sub(now_ms.saturating_sub(*order.since_ms.values().max()?));
             (wait_ms > 0).then_some(Summary { scope: *scope, wait_ms, is_alarming: is_recent(order.alarm_ms, now_ms) })

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
-use strongroom_depot::delay::LocalDeletions;
+use strongroom_depot::daemon::deletions::LocalDeletions;
 use strongroom_model::failure::{Attempt as _, Failure};
 
 use crate::app::App;

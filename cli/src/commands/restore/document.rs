@@ -160,8 +160,7 @@ pub(super) fn plan_document(
     if !output.is_json() {
         return;
     }
-    let (counts, reveal) =
-        (Counts::of(plan), strongroom_operations::read::secret_columns::reveals_in_plan(app, about, plan));
+    let (counts, reveal) = (Counts::of(plan), about.reveals_secrets(app, plan));
     output.document(
         Schema::RestorePlan,
         &PlanDocument {

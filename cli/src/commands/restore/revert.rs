@@ -7,7 +7,6 @@ use strongroom_backup::repair::partial::Plan;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::read::events::EventRequest;
-use strongroom_operations::read::secret_columns::reveals_in_plan;
 use strongroom_operations::restore::freeze::Freeze;
 use strongroom_operations::restore::revert::{
     RevertRange, RevertRequest, Scope, require_complete_with, revert_changes,
@@ -158,6 +157,6 @@ fn show_plan(output: &Output, range: RevertRange, subject: &Subject, plan: &Plan
 
 fn write_csv(app: &App, subject: &Subject, plan: &Plan) -> std::io::Result<()> {
     let mut out = BufWriter::new(stdout_sink());
-    write_fields(subject, plan, reveals_in_plan(app, subject, plan), |row| out.write_all(csv::line(row).as_bytes()))?;
+    write_fields(subject, plan, subject.reveals_secrets(app, plan), |row| out.write_all(csv::line(row).as_bytes()))?;
     out.flush()
 }

@@ -23,6 +23,7 @@ const WITHOUT_MODE: &[&str] = &[
     "coordinator issuer",
     "coordinator join",
     "coordinator recover",
+    "depot deletions",
     "coordinator run",
     "demo",
     "depot add",

@@ -238,7 +238,7 @@ fn slow_pages_that_show_an_omitted_column_as_empty_say_so() {
 }
 
 #[test]
-fn slow_pages_say_that_a_record_is_erased_and_that_a_hold_suspends_this() {
+fn slow_pages_say_that_a_record_is_erased_also_under_a_hold() {
     const PAGES: [&str; 3] = ["browse?class=ci", "record?record=ci:3", "records?q=host-3"];
     let place = with_incident();
     place.run(&["erasure", "add", "cmdb", "ci:3", "--column", "note", "--reason", "asked"]).done();
@@ -249,9 +249,8 @@ fn slow_pages_say_that_a_record_is_erased_and_that_a_hold_suspends_this() {
     assert!(!open(&user, "record?record=ci:3").html.contains("wanted"));
     place.run(&["hold", "add", "cmdb", "--reason", "case"]).done();
     for page in PAGES {
-        open(&user, page).has(&["a legal hold suspends the erasures"]);
+        assert!(!open(&user, page).has(&["erasures mask the personal data"]).html.contains("wanted"));
     }
-    open(&user, "record?record=ci:3").has(&["wanted"]);
 }
 
 mod slow {

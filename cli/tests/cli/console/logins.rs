@@ -104,6 +104,52 @@ fn slow_entra_id_works_with_its_defaults_and_its_refusals_are_explained() {
 }
 
 #[test]
+fn the_console_authenticates_at_the_provider_with_a_certificate() {
+    let team = Team::start();
+    let edited = std::fs::read_to_string(team.place.path("console.toml")).unwrap();
+    let edited = edited.replace("client_secret_file = 'secret'", "client_certificate_file = 'client.pem'");
+    std::fs::write(team.place.path("console.toml"), edited).unwrap();
+    let [client, other] = ["client.pem", "other.pem"].map(|name| {
+        let request = "req -x509 -newkey rsa:2048 -nodes -subj /CN=console -keyout /dev/stdout";
+        let made = Command::new("openssl").args(request.split(' ')).output().unwrap();
+        std::fs::write(team.place.path(name), made.stdout).unwrap();
+        team.place.path(name)
+    });
+    let team = team.restart();
+    let log_in = |certificate: &std::path::Path| {
+        team.entra.http.send("POST", "/_standin", &json!({ "certificate": certificate }).to_string());
+        team.log_in(&Visitor::at(&team.url), "vera", json!({ "groups": [GROUP] }))
+    };
+    log_in(&client).has(&["Log out"]);
+    log_in(&other).has(&["AADSTS700027"]);
+    std::fs::write(&client, "not a certificate").unwrap();
+    log_in(&other).has(&["client.pem has no certificate in PEM"]);
+}
+
+#[test]
+fn a_renamed_account_is_the_same_person_and_one_without_groups_loses_its_login() {
+    let team = Team::start();
+    let log_in = |name: &str, roles: &[&str]| {
+        let claims = json!({ "sub": "one", "preferred_username": name, "roles": roles });
+        team.entra.http.send("POST", "/_standin", &json!({ "claims": claims }).to_string());
+        let visitor = Visitor::at(&team.url);
+        (visitor.get("/login/oidc"), visitor)
+    };
+    let operators = || team.place.run(&["operator", "ls"]).done().out;
+    let (_, first) = log_in("rita", &["security-officer"]);
+    log_in("rita-new", &["security-officer"]).0.has(&["Log out"]);
+    assert_eq!(operators().matches("web-rita").count(), 1, "{}", operators());
+
+    log_in("rita-new", &[]).0.has(&["has a role"]);
+    assert_eq!(first.get("/").path, "/login");
+    assert!(
+        !operators().lines().any(|it| it.contains("web-rita") && it.contains("security-officer")),
+        "{}",
+        operators()
+    );
+}
+
+#[test]
 fn slow_an_owner_who_is_a_viewer_does_not_see_the_records_that_a_revert_left_alone() {
     let team = Team::start();
     team.place.run(&["source", "set", "cmdb", "--owner", "vera@acme.example"]).done();

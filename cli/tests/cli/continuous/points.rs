@@ -157,7 +157,7 @@ mod slow {
             let mut it = Continuous { running: None, site: None, place: Arc::new(Place::empty()), database };
             it.run("init --site berlin --region berlin --jurisdiction DE").done();
             it.running = Some(Running::up(&it.place));
-            let _hosts = [("bonn", "coordinator,depot,agent"), ("kiel", "coordinator")].map(|(site, roles)| {
+            let hosts = [("bonn", "coordinator,depot,agent"), ("kiel", "coordinator")].map(|(site, roles)| {
                 it.run(&format!("site add {site} --region {site} --jurisdiction DE")).done();
                 join(&it.place, site, roles);
                 start(&it.place, site)
@@ -184,6 +184,15 @@ mod slow {
                 let loss_ms = plan.and_then(|it| it["sources"][0]["data_loss_ms"].as_u64());
                 loss_ms.is_some_and(|ms| u128::from(ms) <= SystemClock.monotonic().since(committed).as_millis())
             });
+
+            // Berlin returns while it is cut off, journals one more transaction, and fails again.
+            drop(hosts);
+            it.running = Some(start(&it.place, "room"));
+            let logged = || it.json("log cmdb --from-agent room/up/agent")["transactions"].as_array().unwrap().len();
+            it.database.commit("INSERT INTO device VALUES (8, 'unsent')");
+            wait_for(&it.place, "the segment in the spool", || logged() == 2);
+            it.running = None;
+            let _hosts = ["bonn", "kiel"].map(|site| start(&it.place, site));
             let failover = "failover run --region berlin --identity bob --key room/keys/room.key --timeout 2m --yes";
             let ran = on(&it.place, "bonn", &failover.split(' ').collect::<Vec<_>>()).done();
             assert_prints(&ran, &["Recovery point", "1 transaction"]);
@@ -198,6 +207,12 @@ mod slow {
             it.sync();
             assert_eq!(restored(&it, "restore cmdb --at latest", "continued", &[]), "abc");
             assert_eq!(it.json("log cmdb")["transactions"].as_array().unwrap().len(), 2);
+
+            let is_reported = || it.run("status --json").out.contains("unsent_transactions");
+            wait_for(&it.place, "the finding", is_reported);
+            assert_eq!(it.json("log cmdb --from-agent room/up/agent")["transactions"].as_array().unwrap().len(), 2);
+            it.run("failover discard cmdb --yes").done();
+            wait_for(&it.place, "the end of the finding", || !is_reported());
         }
     }
 

@@ -32,12 +32,12 @@ fn a_site_with_a_delay_restores_every_snapshot_after_the_first_host_was_used_aga
 
     for line in [
         "schedule pause cmdb",
-        "schedule set cmdb --keep last=1 --yes",
         "gc --trash-period 0s --yes",
         &format!("forget {} --yes", snapshots[0]),
+        "schedule set cmdb --keep last=1 --yes",
         "forget cmdb --yes",
         "gc --yes",
-        "key add intruder.key --create",
+        "key add intruder.key --create --jurisdiction DE",
         "key revoke room/keys/room.key --key intruder.key --yes",
         "source set cmdb --jurisdictions DE --forbidden FR --copies 1 --regions 1 --yes",
     ] {
@@ -71,7 +71,10 @@ fn a_site_with_a_delay_restores_every_snapshot_after_the_first_host_was_used_aga
         let target = format!("rescued-{version}.db");
         run(
             &place,
-            &format!("rescue --depot paris/depot --key original.key {snapshot} --to {} --yes", place.url(&target)),
+            &format!(
+                "rescue --depot paris/depot --key original.key --snapshot {snapshot} --to {} --yes",
+                place.url(&target)
+            ),
         )
         .done();
         assert!(crate::harness::stands_in(&format!("version-{version}"), &std::fs::read(place.path(&target)).unwrap()));
@@ -90,8 +93,8 @@ fn slow_a_deletion_is_carried_out_after_the_delay_unless_it_is_withdrawn_on_the_
     wait_for(&place, "a removal", || run(&place, "source rm cmdb --yes").code == Some(0));
     run(&place, "source erase cmdb --yes");
     wait_for(&place, "the finding", || !findings(&place, "deletion_withdrawn").is_empty());
-    std::thread::park_timeout(std::time::Duration::from_secs(15));
-    assert!(packs(&place, "nas") > 0);
+    let is_deleted = || packs(&place, "nas") == 0;
+    assert!(!strongroom_testkit::wait::holds_within(std::time::Duration::from_secs(15), is_deleted));
 
     run(&place, "depot deletions room/stores/nas --resume").done();
     wait_for(&place, "the erasure", || run(&place, "source erase cmdb --yes").code == Some(0));

@@ -11,8 +11,16 @@ const PEOPLE: &str = "CREATE TABLE person (id INTEGER PRIMARY KEY, name TEXT, te
     INSERT INTO person VALUES (1, 'Ada Quillfeather', 'net', 'planted-1'), (2, 'Bo Example', 'net', 'planted-2');
     CREATE TABLE feed (id INTEGER PRIMARY KEY, name TEXT, client_secret TEXT, address TEXT, settings TEXT);
     INSERT INTO feed VALUES (1, 'example', 'planted-3', 'https://ann:planted-4@db', '{\"token\": \"planted-5\"}'),
-        (2, 'example-gone', 'planted-6', NULL, NULL)";
-const ACCIDENT: &str = "UPDATE person SET team = 'ops', pin = pin || 'b'; DELETE FROM feed WHERE id = 2;
+        (2, 'example-gone', 'planted-6', NULL, NULL);
+    CREATE TABLE change (id INTEGER PRIMARY KEY, at TEXT, kind TEXT, record INTEGER, name TEXT, old TEXT, new TEXT)";
+const PROFILE: &str = "name = 'app'\nproduct = 'App'
+    [classes.person]\ndisplay = ['name']\npersonal = ['name']\nsecret = ['pin']
+    [[changes]]\nclass = 'change'\ntime = 'at'\nwhat = ['kind', 'name']
+    [[records]]\nclasses = ['change']
+    [records.log]\ntype = 'kind'\nid = ['record']\nname = ['name']\nbefore = 'old'\nafter = ['new']";
+const ACCIDENT: &str = "INSERT INTO change SELECT id, datetime('now'), 'person', id, name,
+        json_object('name', name, 'team', team), json_object('name', name, 'team', 'ops') FROM person;
+    UPDATE person SET team = 'ops', pin = pin || 'b'; DELETE FROM feed WHERE id = 2;
     UPDATE feed SET client_secret = 'planted-7', address = 'https://ann:planted-8@db', settings = '{\"token\": \"planted-9\"}'";
 
 /// The arguments of the commands that read records. Any other command gets the source's name, if it takes an argument.
@@ -21,7 +29,7 @@ const READS: &[(&str, &[&str])] = &[
     ("find", &["app@latest person:1 person:2 feed:1 --history"]),
     ("diff", &["app@latest~1 app@latest --records"]),
     ("search", &["app example", "app example --deleted"]),
-    ("timeline", &["app person:1", "app feed:1"]),
+    ("timeline", &["app --from 1h"]),
     ("restore", &["app@latest~1 --to app --class person --class feed --on-conflict overwrite --plan"]),
     ("revert", &["app@latest --to app --plan", "app@latest --to app --plan --csv"]),
     ("export", &["app@latest --format jsonl"]),
@@ -84,12 +92,11 @@ fn routes() -> Vec<String> {
     paths.iter().flat_map(queries).collect()
 }
 
-fn search_outputs(roles: &[&str]) {
+/// Returns how many outputs have hidden something.
+fn search_outputs(roles: &[&str]) -> usize {
     let options: Vec<String> = roles.iter().map(|role| format!("--role {role}")).collect();
     let (place, _running) = staffed(&roles.iter().copied().zip(options.iter().map(String::as_str)).collect::<Vec<_>>());
-    let profile =
-        "name = 'app'\nproduct = 'App'\n[classes.person]\ndisplay = ['name']\npersonal = ['name']\nsecret = ['pin']";
-    std::fs::write(place.path("app.toml"), profile).unwrap();
+    std::fs::write(place.path("app.toml"), PROFILE).unwrap();
     place.change("app.db", PEOPLE);
     run(&place, &format!("source add app {} --profile app.toml", place.url("app.db"))).done();
     run(&place, "schedule pause app").done();
@@ -105,52 +112,42 @@ fn search_outputs(roles: &[&str]) {
         let words = [ERASED].into_iter().chain((!may_disclose).then_some(SECRET));
         leaks.extend(words.filter(|word| output.contains(word)).map(|word| format!("{word} in {what}")));
     };
-    let exports = || run(&place, "audit export").done().out.matches("\"snapshot.export\"").count();
+    let mut disclosures = 0;
     for role in roles {
         for (name, lines) in commands() {
-            let formats = if READS.iter().any(|(it, _)| *it == name) { &["", " --json"][..] } else { &[" --json"] };
-            for line in lines.iter().flat_map(|it| formats.iter().map(move |format| format!("{it}{format}"))) {
-                let (line, before) = (
-                    format!("{name}{line} --key room/keys/room.key"),
-                    DISCLOSING.contains(&name.as_str()).then(exports),
-                );
-                let line = if name.contains(' ') && !line.contains("erasure") {
-                    line.replace(" --key room/keys/room.key", "")
-                } else {
-                    line
-                };
+            let is_read = READS.iter().any(|(it, _)| *it == name);
+            let key = if name.contains(' ') && !is_read { "" } else { " --key room/keys/room.key" };
+            let formats = if is_read { &["", " --json"][..] } else { &[" --json"] };
+            for (line, format) in lines.iter().flat_map(|line| formats.iter().map(move |format| (line, format))) {
+                let line = format!("{name}{line}{format}{key}");
                 let ran = by(&place, role, &line);
-                assert!(
-                    ran.code == Some(0)
-                        || *role != "operator"
-                        || formats.len() == 1
-                        || line.ends_with("--json --key room/keys/room.key"),
-                    "{line}: {}",
-                    ran.err
-                );
-                let is_audited =
-                    before.is_some_and(|before| ran.out.contains(SECRET) && (0..50).any(|_| exports() > before));
-                check(format!("`{line}` as {role}"), &(ran.out + &ran.err), is_audited);
+                assert!(ran.code == Some(0) || *role != "operator" || !format.is_empty(), "{line}: {}", ran.err);
+                let is_disclosure = DISCLOSING.contains(&name.as_str()) && ran.code == Some(0);
+                disclosures += usize::from(is_disclosure);
+                check(format!("`{line}` as {role}"), &(ran.out + &ran.err), is_disclosure);
             }
         }
-        let (_console, url) = Running::console(&place, &["--identity", role, "--key", "room/keys/room.key"]);
+        let options = ["--identity", role, "--key", "room/keys/room.key", "--listen", "127.0.0.1:0"];
+        let (_console, url) = Running::console(&place, &options);
         let visitor = Visitor::at(&url);
         for route in routes() {
             check(format!("{route} as {role}"), &visitor.get(&route).html, false);
         }
     }
     assert!(leaks.is_empty(), "{}", leaks.join("\n"));
-    assert!(hidden > 10, "only {hidden} outputs had a secret column");
+    let exports = || run(&place, "audit export").done().out.matches("\"snapshot.export\"").count();
+    crate::up::wait_for(&place, "an audit event for each disclosure", || exports() >= disclosures);
+    hidden
 }
 
 #[test]
 fn no_command_or_page_shows_a_secret_or_an_erased_name_to_those_who_restore() {
-    search_outputs(&ROLES[..2]);
+    assert!(search_outputs(&ROLES[..2]) > 20);
 }
 
 #[test]
 fn no_command_or_page_shows_a_secret_or_an_erased_name_to_the_other_roles() {
-    search_outputs(&ROLES[2..]);
+    assert_eq!(search_outputs(&ROLES[2..]), 0, "they read no records at all");
 }
 
 #[test]

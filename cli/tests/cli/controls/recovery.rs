@@ -34,7 +34,7 @@ fn a_recovery_from_an_older_state_gets_its_rules_holds_and_keyring_back() {
     )
     .done();
     run(&place, "backup cmdb --timeout 2m").done();
-    run(&place, "key add leaked.key --create").done();
+    run(&place, "key add leaked.key --create --jurisdiction DE").done();
     run(&place, "coordinator backup --output cluster.state").done();
 
     run(&place, "key revoke leaked.key --yes").done();
@@ -61,6 +61,30 @@ fn a_recovery_from_an_older_state_gets_its_rules_holds_and_keyring_back() {
 }
 
 #[test]
+fn a_state_backup_has_no_authenticator_and_its_operators_enrol_again() {
+    let (place, berlin) = berlin();
+    let enrol = |steps: i32| {
+        run(&place, "operator totp --secret-file secret").done();
+        run(&place, &format!("operator totp --secret-file secret --code {}", crate::access::code(&place, steps)))
+            .done();
+    };
+    enrol(0);
+    run(&place, "access set --totp-roles operator").done();
+    run(&place, "coordinator backup --output cluster.state").done();
+    let settings: toml::Table =
+        std::fs::read_to_string(place.path("room/up/coordinator/config.toml")).unwrap().parse().unwrap();
+    berlin.terminate();
+    recover(&place, "cluster.state", settings["listen"].as_str().unwrap());
+    let _berlin = Running::again(&place);
+
+    let change = "site add oslo --region oslo --jurisdiction NO";
+    run(&place, &format!("{change} --totp {}", crate::access::code(&place, 1))).ended_with(20);
+    std::fs::remove_file(place.path("secret")).unwrap();
+    enrol(0);
+    run(&place, change).done();
+}
+
+#[test]
 fn a_former_agent_counts_as_a_copy_until_it_has_deleted_its_cache() {
     let (place, _berlin) = berlin();
     let paris = host(&place, "paris", "depot,agent", &[]);
@@ -68,9 +92,7 @@ fn a_former_agent_counts_as_a_copy_until_it_has_deleted_its_cache() {
     std::fs::write(place.path("token"), run(&place, "operator token bob").done().out).unwrap();
     run(&place, "operator enrol bob --token-file token").done();
     place.change("cmdb.db", TABLE);
-    let as_bob = |line: &str| {
-        on(&place, "paris", &format!("{line} --identity bob --key room/keys/room.key").split(' ').collect::<Vec<_>>())
-    };
+    let as_bob = |line: &str| on(&place, "paris", &format!("{line} --identity bob").split(' ').collect::<Vec<_>>());
     as_bob(&format!("source add cmdb {} --jurisdictions DE,FR --copies 2 --regions 2", place.url("cmdb.db"))).done();
     run(&place, "backup cmdb --timeout 2m").done();
     let cached = || run(&place, "export cmdb@latest --from-agent paris/agent --format jsonl").out.contains("rtr-1");

@@ -9,11 +9,11 @@ use crate::up::wait_for;
 #[test]
 fn changes_that_are_not_harmless_go_through_once_they_are_approved() {
     let (place, _running) = staffed(&[("bob", "--role operator")]);
-    run(&place, "key add first.key --create").done();
+    run(&place, "key add first.key --create --jurisdiction DE").done();
     run(&place, "site add paris --region paris --jurisdiction FR").done();
     run(&place, "access set --approvals on").done();
     for (line, shown) in [
-        ("key add second.key --create", "add the key"),
+        ("key add second.key --create --jurisdiction DE", "add the key"),
         ("token --site paris --roles depot,agent", "create a token for the depot paris"),
         ("source set cmdb --environment staging --yes", "environment"),
     ] {
@@ -39,13 +39,11 @@ fn the_checkpoints_in_notifications_verify_an_export_and_refute_an_older_one() {
     };
     wait_for(&place, "a checkpoint that is newer than the export", || {
         run(&place, "hold add cmdb --reason case-1").done();
-        std::fs::write(
-            place.path("received"),
-            webhook.events("warning").iter().map(|it| format!("received: {it}\n")).collect::<Vec<_>>().concat(),
-        )
-        .unwrap();
-        std::thread::park_timeout(std::time::Duration::from_secs(2));
-        verify("early.jsonl").err.contains("does not match its signed checkpoints")
+        strongroom_testkit::wait::holds_within(std::time::Duration::from_secs(4), || {
+            let received: Vec<_> = webhook.events("warning").iter().map(|it| format!("received: {it}\n")).collect();
+            std::fs::write(place.path("received"), received.concat()).unwrap();
+            verify("early.jsonl").err.contains("does not match its signed checkpoints")
+        })
     });
     run(&place, "audit export --output late.jsonl").done();
     verify("late.jsonl").done();

@@ -87,14 +87,15 @@ fn mail_is_encrypted_unless_the_url_says_otherwise() {
     let partly = set(&format!("{},unknown@example.net", url("smtp+plain://", "smtp+plain")), &[]);
     assert!(partly.contains("refused the recipient unknown@example.net: 550"), "{partly}");
     set(&url("smtps://backup@", "smtps"), &["--email-password-file", "login.txt"]);
-    assert_eq!(receivers.received("email").len(), 2);
+    let tests = || receivers.received("email").iter().filter(|it| !it.to_string().contains("were changed")).count();
+    assert_eq!(tests(), 2, "{:?}", receivers.received("email"));
 
     let untrusted = receivers.place.run(&["notify", "test"]).ended_with(1);
     assert!(untrusted.err.contains("certificate"), "{untrusted:?}");
     std::fs::write(receivers.place.path("login.txt"), "hunter2").unwrap();
     let wrong = receivers.run(&["notify", "set", "--email-password-file", "login.txt"]).done();
     assert!(wrong.err.contains("refused the login: 535") && !wrong.err.contains("hunter2"), "{wrong:?}");
-    assert_eq!(receivers.received("email").len(), 2);
+    assert_eq!(tests(), 2);
 }
 
 #[test]

@@ -93,7 +93,12 @@ pub(super) fn is_harmless(cx: &Context<'_>, command: &Command) -> Result<bool, F
 
 /// The policy fields that differ, and that are not known to be harmless.
 fn unlisted_fields(before: &BackupPolicy, after: &BackupPolicy) -> Vec<String> {
-    changed_keys(before, after).into_iter().filter(|key| !POLICY_FIELDS.contains(&key.as_str())).collect()
+    // The retention rules for tags are stored among the tags.
+    let is_rule = |key: &str| key == "tags" && before.snapshot_tags().eq(after.snapshot_tags());
+    changed_keys(before, after)
+        .into_iter()
+        .filter(|key| !POLICY_FIELDS.contains(&key.as_str()) && !is_rule(key))
+        .collect()
 }
 
 const fn is_always_harmless(command: &Command) -> bool {

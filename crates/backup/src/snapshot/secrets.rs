@@ -11,7 +11,10 @@ use crate::snapshot::view::{FieldValue, Fields};
 
 /// The secret columns of a source.
 #[derive(Clone, Debug, Default)]
-pub struct SecretColumns(Vec<Profile>);
+pub struct SecretColumns {
+    profiles: Vec<Profile>,
+    is_revealed: bool,
+}
 
 /// Those of one class.
 #[derive(Clone, Debug, Default)]
@@ -21,23 +24,30 @@ pub struct ClassSecrets {
     copied: Vec<String>,
     /// Whether a profile lists its secret columns.
     is_listed: bool,
+    is_revealed: bool,
 }
 
 impl SecretColumns {
     /// The columns that any of these profiles marks.
     pub fn new(profiles: impl IntoIterator<Item = Profile>) -> Self {
-        Self(profiles.into_iter().collect())
+        Self { profiles: profiles.into_iter().collect(), is_revealed: false }
+    }
+
+    /// Hides nothing: for a reader whose disclosure is permitted and audited.
+    #[doc(hidden)]
+    pub const fn revealed() -> Self {
+        Self { profiles: Vec::new(), is_revealed: true }
     }
 
     /// Those of one class.
     pub fn class(&self, class: &str) -> ClassSecrets {
-        ClassSecrets::new(&self.0, class)
+        ClassSecrets { is_revealed: self.is_revealed, ..ClassSecrets::new(&self.profiles, class) }
     }
 
     /// A profile that also marks these columns.
     pub fn extend(&self, profile: Option<Profile>) -> Option<Profile> {
-        let mut profile = profile.or_else(|| self.0.last().cloned())?;
-        for (class, rule) in self.0.iter().flat_map(|it| &it.classes) {
+        let mut profile = profile.or_else(|| self.profiles.last().cloned())?;
+        for (class, rule) in self.profiles.iter().flat_map(|it| &it.classes) {
             if let Some(columns) = &rule.secret {
                 profile
                     .classes
@@ -67,6 +77,7 @@ impl ClassSecrets {
                 .iter()
                 .flat_map(|it| &it.classes)
                 .any(|(name, it)| it.secret.is_some() && names_class(name, class)),
+            is_revealed: false,
             copied: logging.flat_map(|it| it.classes.values()).filter_map(|it| it.secret.clone()).flatten().collect(),
         }
     }
@@ -103,7 +114,7 @@ impl ClassSecrets {
     }
 
     fn replace(&self, column: &str, value: &FieldValue, row: &dyn Fn(&str) -> Option<String>) -> Option<FieldValue> {
-        let (text, mut hidden) = (plain(value)?, None::<String>);
+        let (text, mut hidden) = (plain(value).filter(|_| !self.is_revealed)?, None::<String>);
         for marks in &self.marks {
             let current = hidden.as_ref().unwrap_or(&text);
             if matches!(marks.select(Mark::Secret, column, current, row), Marked::Whole) {
@@ -133,7 +144,7 @@ impl ClassSecrets {
     }
 }
 
-/// The note of a first backup that names the columns which are hidden because of their names.
+/// The warning of a first backup that names the columns which are hidden because of their names.
 pub(crate) fn recognition(profile: Option<&Profile>, classes: &[SourceClass]) -> Option<Finding> {
     const NAMED_MAX: usize = 12;
     let mut columns = Vec::new();
@@ -149,7 +160,7 @@ pub(crate) fn recognition(profile: Option<&Profile>, classes: &[SourceClass]) ->
          `secret` columns in a profile",
         columns.join(", ")
     );
-    (!columns.is_empty()).then(|| Finding::note("secrets", message))
+    (!columns.is_empty()).then(|| Finding::warning("secrets", message))
 }
 
 /// A value as text; `None` if it is NULL or empty.

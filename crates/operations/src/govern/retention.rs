@@ -15,6 +15,7 @@ pub mod undo;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_proto::common::v1::JobKind;
@@ -26,6 +27,7 @@ use strongroom_repository::manifests::selector::{LAST_GOOD, refuse_url, require_
 use strongroom_repository::manifests::tags::{TAG_PREFIX, first_tagged, split_source};
 use strongroom_retention::change::Change;
 use strongroom_retention::erasures::ErasureList;
+use strongroom_retention::forecast::{Unbounded, recoverable_until};
 pub use strongroom_retention::presets::PRESETS;
 use strongroom_retention::rules::Entry;
 use strongroom_retention::state::{SourceState, StateDocument};
@@ -55,6 +57,22 @@ pub struct Subject {
 }
 
 impl Subject {
+    /// When the values of a record that is deleted now leave depots that delay deletions by `delay_ms`, or why no date
+    /// can be given.
+    pub(crate) fn recoverable_until(&self, delay_ms: u64) -> Result<WallTime, &'static str> {
+        let until = recoverable_until(&self.state, &self.history).map_err(|why| match why {
+            Unbounded::Inactive => "its retention is inactive",
+            Unbounded::Held => "it has holds",
+            Unbounded::Paused => "its deletions are paused",
+            Unbounded::NoPeriod if !self.state.expiry.is_removed => "no backup displaces imported dumps",
+            Unbounded::NoPeriod => "it was removed, and `last` keeps its snapshots",
+        })?;
+        if !self.suspects.state.open().is_empty() {
+            return Err("an open suspect finding keeps its snapshots");
+        }
+        Ok(strongroom_retention::later(until, delay_ms))
+    }
+
     /// A text with which commands find it. Another source may have taken the name of a removed one.
     fn handle(&self) -> String {
         if self.state.expiry.is_removed { self.state.source.to_string() } else { self.name.clone() }

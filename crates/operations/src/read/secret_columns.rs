@@ -1,6 +1,5 @@
 //! Finds the columns whose values are hidden from readers, and authorises revealing them.
 
-use strongroom_backup::repair::partial::{Plan, PlannedRecord};
 use strongroom_backup::snapshot::masking::rules_of;
 pub use strongroom_backup::snapshot::secrets::{ClassSecrets, HIDDEN, SecretColumns};
 use strongroom_backup::snapshot::view::Fields;
@@ -13,7 +12,6 @@ use crate::installation::coordinator::Coordinator;
 use crate::installation::guards;
 use crate::read::reader::SnapshotReader;
 use crate::read::{disclosure, point};
-use crate::restore::Subject;
 
 /// The secret columns of a snapshot. They include those that the source's profile has marked since.
 pub fn of(reader: &SnapshotReader, snapshot: &OpenSnapshot) -> Result<SecretColumns, Failure> {
@@ -36,7 +34,7 @@ pub(crate) fn of_all(snapshots: &[(&SnapshotReader, &OpenSnapshot)]) -> Result<S
 }
 
 /// Whether output for programs, which has secrets, must hide them. That is a guard, because earlier releases printed them.
-fn hides_from_programs(client: &Client) -> bool {
+pub(crate) fn hides_from_programs(client: &Client) -> bool {
     let has_guard = client.location.from_agent.is_none()
         && client.installation().exists
         && Coordinator::look(client).and_then(|mut it| guards::has_newest(&mut it)).unwrap_or(true);
@@ -58,13 +56,6 @@ pub fn conceal<'a>(client: &Client, records: impl Iterator<Item = (Option<&'a mu
             fields.conceal(key);
         }
     }
-}
-
-/// Whether a plan that is printed for a program keeps its secrets.
-#[doc(hidden)]
-pub fn reveals_in_plan(client: &Client, subject: &Subject, plan: &Plan) -> bool {
-    let has_secrets = |it: &PlannedRecord| subject.fields(plan, &it.triple, false) != plan.fields(&it.triple);
-    plan.records.iter().any(has_secrets) && !hides_from_programs(client)
 }
 
 /// Checks that the operator may see the secrets of a snapshot's source, and records that in the audit log. `subjects`

@@ -282,6 +282,13 @@ impl Subject {
         self.filtered(plan, triple, plan.fields(triple), reveal)
     }
 
+    /// Whether a plan that is printed for a program keeps its secrets.
+    #[doc(hidden)]
+    pub fn reveals_secrets(&self, client: &Client, plan: &Plan) -> bool {
+        let has_secrets = plan.records.iter().any(|it| self.fields(plan, &it.triple, false) != plan.fields(&it.triple));
+        has_secrets && !crate::read::secret_columns::hides_from_programs(client)
+    }
+
     fn filtered(&self, plan: &Plan, triple: &Triple, mut fields: Vec<FieldStates>, reveal: bool) -> Vec<FieldStates> {
         let class = plan.class_of(triple).filter(|_| !reveal && !fields.is_empty());
         let (Some(class), Some(row)) = (class, &triple.live) else { return fields };

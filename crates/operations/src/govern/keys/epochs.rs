@@ -11,7 +11,6 @@ use strongroom_model::agent_tasks::{PendingAgents, PendingTask};
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_proto::operators::v1::GetPendingAgentsRequest;
-use strongroom_retention::forecast::recoverable_until;
 
 use super::domain::published;
 use crate::Client;
@@ -152,7 +151,8 @@ pub(super) fn exposures(coordinator: &mut Coordinator, domain: DomainId) -> Resu
     let mut exposures = Vec::new();
     for row in coordinator.sources_of(domain)? {
         let subject = coordinator.subject(&row)?;
-        let until = recoverable_until(&subject.state, &subject.history).ok().map(WallTime::to_rfc3339);
+        let until =
+            subject.recoverable_until(coordinator.deletion_delay_ms(&row.source)?).ok().map(WallTime::to_rfc3339);
         exposures.push(Exposure {
             source: subject.name,
             source_id: subject.state.source,

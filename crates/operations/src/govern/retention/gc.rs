@@ -12,7 +12,6 @@ use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_retention::Sequences;
 use strongroom_retention::change::Change;
 use strongroom_retention::deletions::TRASH_MS_DEFAULT;
-use strongroom_retention::forecast::{Unbounded, recoverable_until};
 
 use super::{Subject, safety_copies};
 use crate::Client;
@@ -72,11 +71,11 @@ pub struct SourceGarbage {
 }
 
 impl SourceGarbage {
-    fn new(subject: &Subject) -> Self {
+    fn new(subject: &Subject, delay_ms: u64) -> Self {
         let Subject { state, history, .. } = subject;
         let bytes = |of: &Sequences| history.iter().filter(|it| of.contains(it.sequence)).map(|it| it.pack_bytes).sum();
         let (now, later) = (state.collectable(history, false), state.collectable(history, true));
-        let until = recoverable_until(state, history);
+        let until = subject.recoverable_until(delay_ms);
         let locks = state.reports.iter().filter_map(|(_, report, _)| report.locked_until);
         Self {
             source: subject.label(),
@@ -90,13 +89,7 @@ impl SourceGarbage {
             postponed: false,
             oldest_data: history.iter().find(|it| !now.contains(it.sequence)).map(|it| it.taken.to_rfc3339()),
             recoverable_until: until.ok().map(WallTime::to_rfc3339),
-            recoverable_indefinitely: until.err().map(|why| match why {
-                Unbounded::Inactive => "its retention is inactive",
-                Unbounded::Held => "it has holds",
-                Unbounded::Paused => "its deletions are paused",
-                Unbounded::NoPeriod if !state.expiry.is_removed => "no backup displaces imported dumps",
-                Unbounded::NoPeriod => "it was removed, and `last` keeps its snapshots",
-            }),
+            recoverable_indefinitely: until.err(),
         }
     }
 }
@@ -116,6 +109,8 @@ impl GcPlan {
         let mut coordinator = Coordinator::look(client)?;
         let current = coordinator.read("can't read the trash period", ask_leader)?.trash_ms.unwrap_or(TRASH_MS_DEFAULT);
         let (trash_ms, subjects) = (wanted.unwrap_or(current), coordinator.subjects(source)?);
+        let delays = subjects.iter().map(|it| coordinator.deletion_delay_ms(&it.state.source.to_string()));
+        let delays: Vec<u64> = delays.collect::<Result<_, _>>()?;
         drop(coordinator);
         let is_clock_trusted = source.is_none() && subjects.iter().all(|it| it.state.pause.is_none());
         let mut plan = Self {
@@ -127,9 +122,9 @@ impl GcPlan {
             done: false,
             changes: Vec::new(),
         };
-        for mut subject in subjects {
+        for (mut subject, delay_ms) in subjects.into_iter().zip(delays) {
             subject.state.expiry.trash_ms = trash_ms;
-            let (source, garbage) = (subject.state.source, SourceGarbage::new(&subject));
+            let (source, garbage) = (subject.state.source, SourceGarbage::new(&subject, delay_ms));
             plan.changes.extend(subject.state.collections(&subject.history).into_iter().map(|change| (source, change)));
             plan.sources.push(garbage);
         }

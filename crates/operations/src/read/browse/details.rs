@@ -69,7 +69,7 @@ fn row(view: &View<'_>, record: &Record) -> Result<Option<Row>, ViewError> {
 pub fn read(selected: &SelectedSnapshot, record: &Record, reveals_secrets: bool) -> Result<RecordDetails, Failure> {
     let (reader, view) = (&selected.reader, selected.snapshot.view()?);
     let secrets =
-        if reveals_secrets { SecretColumns::new(None) } else { secret_columns::of(reader, &selected.snapshot)? };
+        if reveals_secrets { SecretColumns::revealed() } else { secret_columns::of(reader, &selected.snapshot)? };
     let vocabulary = Vocabulary::new(&view, secrets)?;
     let state = |view: &View<'_>| -> Result<Option<(ClassTerms, Row)>, Failure> {
         let row = row(view, record).attempt(|| format!("can't read {}:{}", record.class, record.key))?;

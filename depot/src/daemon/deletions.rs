@@ -6,8 +6,8 @@ use strongroom_core::id::SourceId;
 use strongroom_host::layout::role_directory;
 use strongroom_host::{Home, HostError};
 
-use super::{CLUSTER, WITHDRAWN, is_withdrawn, load};
-use crate::daemon::{DaemonError, Settings};
+use super::{DaemonError, Settings};
+use crate::delay::{CLUSTER, WITHDRAWN, is_withdrawn, load};
 
 /// The pending deletions of a depot on this host.
 pub struct LocalDeletions {
