@@ -22,6 +22,7 @@ mod segments;
 mod source_index;
 #[cfg(test)]
 mod tests;
+mod unsent;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -34,8 +35,6 @@ pub use offline::{
     SpoolPosition, add_manifest, discard, go_on_behind, set_delivered, spooled_snapshot, waiting_snapshots,
 };
 use segments::SpooledJournal;
-#[doc(hidden)]
-pub use segments::unconfirmed_segments;
 pub use segments::{SegmentSpool, ShippingProgress};
 pub use source_index::{ActiveRun, WaitingManifest, WaitingPack};
 use source_index::{PACKS, SourceIndex, manifest_path, pack_path};
@@ -51,6 +50,8 @@ use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, DiskError, DurableFile, durable_write};
 use strongroom_retention::suspects::ComparisonReport;
 use tokio::sync::watch;
+#[doc(hidden)]
+pub use unsent::unsent_segments;
 
 // Aliases for programs written against an earlier release.
 #[doc(hidden)]

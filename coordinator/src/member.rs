@@ -39,7 +39,7 @@ mod packing;
 mod temporary_file;
 mod preference;
 mod proposals;
-mod quarantine;
+pub(crate) mod quarantine;
 mod reads;
 mod force_new_cluster;
 mod corruption;

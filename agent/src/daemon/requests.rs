@@ -129,7 +129,7 @@ fn answer_at_once(agent: &AgentState, request: &JobRequest) -> Option<Result<Rep
         JobKind::Unsent => {
             let (disk, source) = (agent.folder().disk().as_ref(), source_of(request)?);
             // Each journal segment that a depot may lack counts as a warning.
-            let segments = crate::spool::unconfirmed_segments(disk, source).unwrap_or_default();
+            let segments = crate::spool::unsent_segments(agent.folder(), source).unwrap_or_default();
             let waiting = waiting_snapshots(disk, source).map_err(|error| Failed::of(error.code(), &error));
             Some(waiting.and_then(|ids| Report::new(&ids, &(), segments)))
         }

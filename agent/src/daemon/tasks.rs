@@ -106,7 +106,7 @@ async fn discard(agent: &Arc<AgentState>, source: SourceId, stored: &[SnapshotId
     let disk = Arc::clone(agent.folder().disk());
     if agent.followers().is_following(source)
         || spool::waiting_snapshots(disk.as_ref(), source)?.iter().any(|it| !stored.contains(it))
-        || spool::unconfirmed_segments(disk.as_ref(), source)? > 0
+        || spool::unsent_segments(agent.folder(), source)? > 0
     {
         return Ok(false);
     }

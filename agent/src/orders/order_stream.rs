@@ -332,6 +332,10 @@ impl<D: Dial, R: Runner> Follower<D, R> {
                         Ok(Incoming::Job(call)) => self.answer(call, out),
                         Ok(Incoming::Failure(failure)) => {
                             tracing::info!(code = failure.code, message = failure.message, "the member ends the stream");
+                            if let Some(boot) = wire::recorded_boot(&failure) {
+                                tracing::warn!(boot, "this agent's directory was copied, or put back to an earlier copy");
+                                self.memory.continue_from(boot, &self.book)?;
+                            }
                             let leader = (!failure.leader.is_empty()).then_some(failure.leader);
                             return Ok((StreamEnd::Redirected(leader), is_accepted));
                         }

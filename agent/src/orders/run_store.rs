@@ -4,7 +4,7 @@
 //! acknowledged that run's result. The file is replaced atomically and synced before a run starts.
 //!
 //! If the file is unreadable, the agent stops instead of continuing with an empty state. With an empty state it could
-//! repeat a run. Its count of starts would also be reset, and the coordinator would refuse that count.
+//! repeat a run.
 
 use std::sync::Arc;
 
@@ -68,6 +68,13 @@ impl RunStore {
     /// How many times the agent has started, including this start.
     pub const fn boot(&self) -> u64 {
         self.boot
+    }
+
+    /// Takes the count that the coordinator has. A directory that was put back is then accepted again, and a clone can't
+    /// keep the original out unnoticed: the two replace each other's streams, which the leader reports.
+    pub(crate) fn continue_from(&mut self, recorded: u64, book: &RunTable) -> Result<(), OrdersError> {
+        self.boot = self.boot.max(recorded);
+        self.keep(book)
     }
 
     /// Saves the run table durably.

@@ -72,6 +72,12 @@ fn message(message: ToLeader) -> FromAgent {
     FromAgent { message: Some(message) }
 }
 
+/// The count of starts that the coordinator has recorded, if that is why it refuses this agent.
+pub(super) fn recorded_boot(failure: &Failure) -> Option<u64> {
+    let count = failure.message.strip_prefix("boot ")?.split(' ').next()?;
+    count.parse().ok().filter(|_| failure.code == "stale-boot")
+}
+
 pub(super) fn hello(version: &str, boot: u64, runs: &[RunId], takes_jobs: bool) -> FromAgent {
     let runs = runs.iter().map(|run| run.0.to_vec()).collect();
     message(ToLeader::Hello(Hello { version: version.to_owned(), boot, runs, takes_jobs }))

@@ -30,16 +30,16 @@ pub(super) const JOURNAL: &str = "journal";
 /// The file in the journal's directory that names the segment up to which all depots have signed for everything.
 const CONFIRMED: &str = "confirmed";
 
-/// Counts the spooled segments that not all depots are known to have, without opening the spool.
-pub fn unconfirmed_segments(disk: &dyn Disk, source: SourceId) -> Result<usize, DiskError> {
+/// The spooled segments that not all depots are known to have, without opening the spool.
+pub(super) fn unconfirmed(disk: &dyn Disk, source: SourceId) -> Result<Vec<SegmentName>, DiskError> {
     let directory = directory(source);
     if !disk.exists(&directory)? {
-        return Ok(0);
+        return Ok(Vec::new());
     }
     let saved = disk.read_if_there(&format!("{directory}/{CONFIRMED}"), 1_024)?.unwrap_or_default();
     let confirmed = SegmentName::parse(&String::from_utf8_lossy(&saved));
     let files = disk.list(&directory)?.into_iter().filter(|it| it.len > 0);
-    Ok(files.filter(|it| SegmentName::parse(&it.name) > confirmed).count())
+    Ok(files.filter_map(|it| SegmentName::parse(&it.name)).filter(|it| Some(*it) > confirmed).collect())
 }
 
 fn directory(source: SourceId) -> String {

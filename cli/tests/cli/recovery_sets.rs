@@ -73,6 +73,32 @@ fn slow_a_set_works_in_a_room_that_is_up_and_in_one_that_is_stopped() {
 }
 
 #[test]
+fn retention_keeps_a_day_s_snapshot_of_the_set_although_each_member_was_backed_up_later() {
+    let place = Place::empty();
+    let start_day = |day: i64| place.set_clocks_to(1_900_000_000 - 1_900_000_000 % 86_400 + day * 86_400 + 8 * 3_600);
+    start_day(0);
+    place.run(&["init"]).done();
+    add_set(&place);
+    let mut newest = Vec::new();
+    for day in 0..4 {
+        start_day(day);
+        place.run(&["backup", "--set", "catalog"]).done();
+        newest.push(place.json(&["backup", "--set", "catalog"])["id"].clone());
+        for name in ["db", "index"] {
+            place.run(&["backup", name]).done();
+        }
+    }
+    for name in ["db", "index"] {
+        place.run(&["source", "set", name, "--keep", "daily=3", "--yes"]).done();
+    }
+    place.run(&["forget", "--yes"]).done();
+    let listed = place.json(&["set", "ls", "catalog"]);
+    let kept = listed[0]["snapshots"].as_array().unwrap().iter().filter(|it| it["complete"] == true);
+    assert_eq!(kept.map(|it| it["id"].clone()).collect::<Vec<_>>(), newest[1..]);
+    assert_eq!(place.json(&["snapshots", "db"]).as_array().unwrap().len(), 6);
+}
+
+#[test]
 fn a_snapshot_without_every_member_is_incomplete_and_is_not_restored() {
     let place = room();
     add_set(&place);

@@ -25,7 +25,7 @@ mod trail;
 mod transactions;
 
 use strongroom_connector::log::{
-    Bookmark, CATALOG_KEY, Divergence, FollowOptions, Following, Readiness, TransactionLog,
+    Bookmark, CATALOG_KEY, Divergence, FollowOptions, Following, Prerequisite, Readiness, TransactionLog,
 };
 use strongroom_connector::source::SourceError;
 use strongroom_core::id::SourceId;
@@ -103,6 +103,11 @@ impl TransactionLog for MysqlLog {
         let catalog = Catalog::read(&mut session, &self.endpoint.database)?;
         let tables = Tables::new(&mut session, &state, &catalog, &catalog.schemas())?;
         Ok(Readiness { missing, findings: tables.findings })
+    }
+
+    fn check_server(&self, _source: SourceId) -> Result<Vec<Prerequisite>, SourceError> {
+        let Connection { mut session, place, state } = self.connect()?;
+        Ok(state.missing_for_rows(&mut session, &place, &self.endpoint.database)?)
     }
 
     fn create(&self, _source: SourceId) -> Result<(), SourceError> {

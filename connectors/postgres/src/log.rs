@@ -28,7 +28,9 @@ mod wire;
 
 use std::time::Duration;
 
-use strongroom_connector::log::{Bookmark, Divergence, FollowOptions, Following, Readiness, TransactionLog};
+use strongroom_connector::log::{
+    Bookmark, Divergence, FollowOptions, Following, Prerequisite, Readiness, TransactionLog,
+};
 use strongroom_connector::source::SourceError;
 use strongroom_core::id::SourceId;
 use strongroom_journal::Gap;
@@ -81,6 +83,11 @@ impl PostgresLog {
 impl TransactionLog for PostgresLog {
     fn check(&self, source: SourceId) -> Result<Readiness, SourceError> {
         readiness::check(&mut self.connect()?, &self.endpoint, &slot::name(source))
+    }
+
+    fn check_server(&self, source: SourceId) -> Result<Vec<Prerequisite>, SourceError> {
+        let session = Session::open(&self.endpoint, Side::Source).or_else(|_| maintenance(&self.endpoint))?;
+        readiness::check_server(&mut self.with_timeouts(session)?, &self.endpoint, &slot::name(source))
     }
 
     fn create(&self, source: SourceId) -> Result<(), SourceError> {

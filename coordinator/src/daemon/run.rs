@@ -25,7 +25,7 @@ use super::recover::details;
 use super::renewal::Renewal;
 use super::settings::Settings;
 use super::{DaemonError, Machine, home, listeners};
-use crate::member::{Event, Member};
+use crate::member::{Event, Member, OpenError, quarantine};
 use crate::raft::Role;
 use crate::server::certifier::Certifier;
 use crate::server::forward::Forwarder;
@@ -82,7 +82,7 @@ pub async fn run(
         .spawn(after_clock_vote(&clock, keeper::maintain_issuers(store, Arc::clone(running.links()), machine.clone())));
     tracing::info!(member = %identity.member, boot = identity.boot, address = %running.address(), "coordinator member started");
     notify.ready();
-    let forwarder = forwarder(&running, own, machine);
+    let forwarder = forwarder(&running, own, machine).searching();
     let booted = MemberBooted { member: identity.member, boot: identity.boot };
     let put = PutMember { member: identity.member, details: details(&settings)? };
     let ended = tokio::select! {
@@ -101,6 +101,17 @@ pub async fn run(
         Ok(Ok(Ok(()))) => ended.map_or(Ok(()), Err),
         Ok(Ok(Err(error))) => Err(DaemonError::Member(error)),
         _ => Err(DaemonError::Defect),
+    }
+}
+
+/// Whether the member in a directory, which has ended with an error, would fail again until a person has acted.
+#[doc(hidden)]
+pub fn needs_a_person(path: &Path, error: &DaemonError) -> bool {
+    let is_quarantined = || Some(quarantine::read(&Home::open(path).ok()?.data().ok()?).ok()?.is_some());
+    match error {
+        DaemonError::Open(OpenError::InUse | OpenError::NoSpace(_)) => false,
+        DaemonError::Open(_) | DaemonError::NotTaken(_) => true,
+        _ => is_quarantined().unwrap_or(false),
     }
 }
 

@@ -40,6 +40,8 @@ use crate::state::{Actor, Command, Decision, Outcome, Refusal, Request, Sequence
 
 /// Delay before a command is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Delay before the other members are asked for the leader again.
+const SEARCH_DELAY: Duration = Duration::from_secs(1);
 /// Timeout for one response from the leader.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum commands in flight in this process's client session. The state machine remembers far more outcomes per
@@ -70,6 +72,7 @@ pub struct Forwarder {
     entropy: Arc<dyn Entropy>,
     numbers: Numbers,
     in_flight: Semaphore,
+    searches_leader: bool,
 }
 
 /// Where a command may be proposed.
@@ -131,7 +134,13 @@ impl Forwarder {
     /// Creates a forwarder. Its commands are submitted and authorised as `actor`, the member's own identity.
     pub fn new(engine: Engine, links: Arc<Links>, actor: Actor, entropy: Arc<dyn Entropy>) -> Self {
         let in_flight = Semaphore::new(UNDER_WAY_MAX);
-        Self { engine, links, actor, entropy, numbers: Numbers::default(), in_flight }
+        Self { engine, links, actor, entropy, numbers: Numbers::default(), in_flight, searches_leader: false }
+    }
+
+    /// Tries every member while no leader is known. A leader can't reach a member whose address has changed.
+    #[must_use]
+    pub(crate) fn searching(self) -> Self {
+        Self { searches_leader: true, ..self }
     }
 
     /// The handle to this member's thread.
@@ -255,6 +264,7 @@ impl Forwarder {
         let attempt = match self.engine.submit_prepared(move |member| authorise(member, asked)).await {
             Ok(Ok(Answer::NotLeader { .. })) if reach == Reach::Here => Attempt::NotHere,
             Ok(Ok(Answer::NotLeader { leader: Some(leader) })) => self.ask_leader(leader, request).await,
+            Ok(Ok(Answer::NotLeader { leader: None })) if self.searches_leader => self.ask_members(request).await,
             Ok(Ok(Answer::Applied { outcome, .. })) => Attempt::Outcome(outcome),
             Ok(Ok(Answer::Refused(refusal)) | Err(Answer::Refused(refusal))) => {
                 Attempt::Outcome(Outcome::Rejected(refusal))
@@ -266,6 +276,20 @@ impl Forwarder {
             *end = before;
         }
         attempt
+    }
+
+    async fn ask_members(&self, request: &Request) -> Attempt {
+        pause(SEARCH_DELAY).await;
+        if self.engine.standing().leader.is_some() {
+            return Attempt::NotProposed;
+        }
+        for (member, _) in self.links.known() {
+            match self.ask_leader(member, request).await {
+                Attempt::NotProposed => {}
+                attempt => return attempt,
+            }
+        }
+        Attempt::NotProposed
     }
 
     async fn ask_leader(&self, leader: MemberId, request: &Request) -> Attempt {

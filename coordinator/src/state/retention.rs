@@ -2,6 +2,7 @@
 
 #[doc(hidden)]
 pub mod pass;
+pub(crate) mod sets;
 
 use strongroom_core::id::{DepotId, PackId, SourceId};
 use strongroom_core::time::WallTime;

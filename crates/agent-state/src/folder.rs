@@ -312,7 +312,7 @@ impl AgentFolder {
     /// Deletes a source's state irreversibly.
     pub fn forget(&self, id: SourceId) -> Result<(), FolderError> {
         self.set_imports(id, None)?;
-        for file in [self.file_of(id), self.keyring_of(id)] {
+        for file in [self.file_of(id), self.keyring_of(id), self.profile_of(id)] {
             match self.disk.remove(&file) {
                 Ok(()) => self.disk.sync_dir(&self.state_of(id)).map_err(failed(&file))?,
                 Err(DiskError::NotFound { .. }) => {}
@@ -360,6 +360,19 @@ impl AgentFolder {
 
     fn file_of(&self, source: SourceId) -> String {
         format!("{}/source", self.state_of(source))
+    }
+
+    /// Saves the profile that came with a source from another agent, and returns the path of its file.
+    #[doc(hidden)]
+    pub fn keep_profile(&self, source: SourceId, text: &str) -> Result<PathBuf, FolderError> {
+        let file = self.profile_of(source);
+        self.disk.create_dir_all(&self.state_of(source)).map_err(failed(&file))?;
+        durable_replace(&self.disk, &file, text.as_bytes()).map_err(failed(&file))?;
+        Ok(self.path.join(file))
+    }
+
+    fn profile_of(&self, source: SourceId) -> String {
+        format!("{}/profile.toml", self.state_of(source))
     }
 
     fn keyring_of(&self, source: SourceId) -> String {

@@ -84,6 +84,12 @@ impl AgentFolder {
         self.release_except(id, None, drop_slot)
     }
 
+    /// Drops all slots of a source, and keeps that copy.
+    #[doc(hidden)]
+    pub fn release_only_slots(&self, id: SourceId, drop_slot: DropSlot<'_>) -> Result<(), Failure> {
+        self.release_except(id, None, drop_slot)
+    }
+
     fn has_login(&self, source: &RegisteredSource, file: &str) -> bool {
         self.slot_login(source.facts.id, file).ok().flatten().is_some_and(|login| login.has_login_of(source))
     }

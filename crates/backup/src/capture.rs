@@ -18,6 +18,8 @@ pub mod repository;
 pub mod checkpoint;
 pub mod upload;
 pub mod anomaly;
+#[doc(hidden)]
+pub mod settings;
 pub mod backup;
 pub mod summary;
 pub mod drift;

@@ -98,6 +98,12 @@ pub trait TransactionLog: Send + Sync {
     /// Checks the server's settings and the user's grants, without changing anything.
     fn check(&self, source: SourceId) -> Result<Readiness, SourceError>;
 
+    /// What the server and the login lack, before the database has been restored there.
+    #[doc(hidden)]
+    fn check_server(&self, _source: SourceId) -> Result<Vec<Prerequisite>, SourceError> {
+        Ok(Vec::new())
+    }
+
     /// Makes the server retain its log from now on. It replaces the source's slot if there is one.
     fn create(&self, source: SourceId) -> Result<(), SourceError>;
 

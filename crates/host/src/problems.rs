@@ -69,6 +69,10 @@ kinds! {
     /// A depot whose deletions were withdrawn on its host.
     #[doc(hidden)]
     DELETION_WITHDRAWN = "deletion_withdrawn", "Rescue what you need. Then, on its host: strongroom depot deletions DIR --resume";
+    /// Two processes that connect with one agent's identity.
+    #[doc(hidden)]
+    AGENT_CLONED = "agent_cloned", "Look for a copy of that host or of its directory, and stop it. If backups then fail, follow \
+        docs/runbooks/host-put-back.md. If the copy is not yours: strongroom agent revoke NAME";
     /// A depot that is near its configured capacity.
     CAPACITY_LOW = "capacity_low", "Raise capacity_bytes in its config.toml and restart it, or add a depot.";
     /// A depot that can't check its copies of snapshots, or can't record the damage that it finds.

@@ -195,6 +195,26 @@ impl Rules<'_> {
         }
     }
 
+    /// Also keeps the newest snapshot of a recovery set in each period, which a later backup of this member alone would
+    /// displace. `shares` are the member's parts of such snapshots.
+    pub(crate) fn keep_set_shares(&self, shares: &Sequences, snapshots: &[Entry], reasons: &mut [Reason]) {
+        let all = snapshots.iter().zip(self.corrected_times(snapshots)).zip(reasons).rev();
+        // As many snapshots as `last` counts are kept already.
+        let (mut latest, mut newer) = (None, Newer { count: u32::MAX, ..Newer::default() });
+        for ((entry, time), reason) in all.filter(|((entry, time), _)| entry.is_complete && !self.is_future(*time)) {
+            let (periods, supersedes) = (self.periods(time), entry.is_ordered && entry.is_protected);
+            latest = latest.or_else(|| supersedes.then_some(periods));
+            if shares.contains(entry.sequence) {
+                if *reason == Reason::NoRule {
+                    *reason = self.by_count(periods, latest.unwrap_or(periods), &newer);
+                }
+                if supersedes {
+                    newer.add(periods);
+                }
+            }
+        }
+    }
+
     fn is_future(&self, time: WallTime) -> bool {
         elapsed_ms(self.now, time) > HOUR_MS
     }

@@ -20,6 +20,8 @@ pub const QUOTA_BYTES_DEFAULT: u64 = 100 << 30;
 
 /// Stands for the journal in [`SourceState::indispensable`].
 const JOURNAL: u64 = 0;
+/// Added to a sequence number there, marks that snapshot as a share of a recovery set's snapshot.
+const SET_SHARE: u64 = 1 << 62;
 
 /// A source's retention at one moment.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -40,7 +42,8 @@ pub struct SourceState {
     pub pause: Option<Pause>,
     /// When its guard last compared the clocks.
     pub observed: WallTime,
-    /// The snapshots that the coordinator refuses to forget. The number 0, which no snapshot has, stands for a journal.
+    /// The snapshots that the coordinator refuses to forget. The number 0, which no snapshot has, stands for a journal,
+    /// and the numbers from 2^62 for the snapshots of a recovery set.
     pub indispensable: Sequences,
     /// The time, and what else the trash depends on.
     pub expiry: Expiry,
@@ -65,6 +68,21 @@ impl SourceState {
     pub fn with_journal(mut self, has_journal: bool) -> Self {
         self.indispensable = self.indispensable.union(&has_journal.then_some(JOURNAL).into_iter().collect());
         self
+    }
+
+    /// Records which snapshots were taken together with all other members of the source's recovery set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_set_shares(mut self, shares: &Sequences) -> Self {
+        let marked: Vec<_> =
+            shares.ranges().iter().map(|(first, last)| (first | SET_SHARE, last | SET_SHARE)).collect();
+        self.indispensable = self.indispensable.union(&marked.into());
+        self
+    }
+
+    fn set_shares(&self) -> Sequences {
+        let marked = self.indispensable.ranges().iter().filter(|(first, _)| *first >= SET_SHARE);
+        marked.map(|(first, last)| (first - SET_SHARE, last - SET_SHARE)).collect::<Vec<_>>().into()
     }
 
     fn has_journal(&self) -> bool {
@@ -109,6 +127,9 @@ impl SourceState {
         let is_removed = self.expiry.is_removed;
         let rules = Rules { retention: policy.retention, zone: &zone, holds: &self.holds, is_removed, now };
         let mut reasons = rules.decide(&retained);
+        if policy.set.is_some() && !is_removed {
+            rules.keep_set_shares(&self.set_shares(), &retained, &mut reasons);
+        }
         if policy.is_continuous() {
             rules.keep_recovery_window(&retained, &mut reasons);
         }
@@ -137,6 +158,8 @@ impl SourceState {
         });
         let history: Vec<Entry> = history.iter().copied().chain(next).collect();
         let tomorrow = Self { indispensable: Sequences::default(), ..self.clone() }.with_journal(self.has_journal());
+        let shares = self.set_shares().union(&next.iter().map(|it| it.sequence).collect());
+        let tomorrow = tomorrow.with_set_shares(&shares);
         let decided = tomorrow.decide_with_tags(&history, tags, zones, taken);
         decided.into_iter().filter(|(_, reason)| !reason.keeps()).map(|(entry, _)| entry.sequence).collect()
     }

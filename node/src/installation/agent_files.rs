@@ -82,8 +82,7 @@ impl AgentFiles for LocalAgentFiles {
     }
 
     fn unconfirmed_segments(&self, agent: &AgentFolder, source: SourceId) -> Result<usize, Failure> {
-        spool::unconfirmed_segments(agent.disk().as_ref(), source)
-            .attempt(|| format!("can't read this host's spool of source {source}"))
+        spool::unsent_segments(agent, source).attempt(|| format!("can't read this host's spool of source {source}"))
     }
 
     fn discard_spool(&self, agent: &AgentFolder, source: SourceId) -> Result<(), Failure> {

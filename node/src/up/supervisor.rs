@@ -1,6 +1,7 @@
 //! Runs the roles of a host, and keeps its process alive on a full volume.
 //!
-//! When one role ends, the others stop too, unless it ran out of space: then it starts again once there is some.
+//! When one role ends, the others stop too, unless it ran out of space: then it starts again once there is some. A member
+//! that is quarantined or damaged stays down alone, because the host's depot and agent work with the other members.
 //!
 //! A room whose member is the cluster's only one suspends all its roles on a full volume instead. Its depot would serve no
 //! reader once the member can't write the audit log, but the commands of a stopped room read without writing.
@@ -101,7 +102,18 @@ impl Supervisor {
         };
         let run_coordinator = async |path: &PathBuf| {
             let notify = &reporting(HostRole::Coordinator, depot.is_none() && agent.is_none());
-            coordinator::run(path, machine, notify, stopped()).await.attempt(|| "the coordinator stopped")
+            let is_needed = || {
+                room.as_ref().map_or(depot.is_none() && agent.is_none(), RoomDaemons::is_only_member)
+                    || volume::is_full(&self.directory)
+            };
+            match coordinator::run(path, machine, notify, stopped()).await {
+                Err(error) if coordinator::needs_a_person(path, &error) && !is_needed() => {
+                    report_unusable_member(&error);
+                    stopped().await;
+                    Ok(())
+                }
+                ended => ended.attempt(|| "the coordinator stopped"),
+            }
         };
         let run_depot = async |path: &PathBuf| {
             let notify = &reporting(HostRole::Depot, agent.is_none());
@@ -196,6 +208,16 @@ impl Supervisor {
             }
         }
     }
+}
+
+/// The host's other roles pass the message on to `status`.
+fn report_unusable_member(error: &strongroom_coordinator::daemon::DaemonError) {
+    tracing::error!(
+        error = chain_of(error),
+        until_restart = true,
+        "this host's coordinator member can't run. Correct the cause in its log and restart it, or follow \
+         \"Replace a member\" in docs/operations/coordinator.md"
+    );
 }
 
 /// Renews the certificate of a room's owner, however seldom it is used. Never returns.

@@ -34,6 +34,9 @@ use crate::spool::{SegmentSpool, SourceSpool, SpoolPosition, spooled_snapshot};
 const MARK_INTERVAL: Duration = Duration::from_secs(3);
 /// How often an idle source's log position is saved and acknowledged to the database server.
 const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(10);
+/// How many marks an idle member of a recovery set stores in each RPO. Without them, the set could not be recovered
+/// beyond that member's last change once its agent and the leader are lost.
+const SET_MARKS_PER_RPO: u64 = 4;
 const READ_TIMEOUT: Duration = Duration::from_millis(100);
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
@@ -56,6 +59,12 @@ pub(super) struct Follower<'a> {
 }
 
 impl Follower<'_> {
+    /// The time between the marks that are stored although nothing has changed; `None` if none are.
+    fn stored_mark_interval_us(&self) -> Option<i64> {
+        let interval_us = self.policy.rpo_s.saturating_mul(1_000_000) / SET_MARKS_PER_RPO;
+        self.policy.set.as_ref().and(self.outlet).and_then(|_| i64::try_from(interval_us).ok())
+    }
+
     /// Follows the log until a stop is requested.
     pub(super) fn run(&self) {
         let (control, mut delay, mut logged) = (self.control, RETRY_DELAY_MIN, String::new());
@@ -256,7 +265,11 @@ impl<'a> Session<'a> {
             let Some(interval) = &mut self.state.interval else { return Ok(None) };
             let (marked, part) = match entry {
                 Entry::Gap(gap) => return Ok(Some(gap)),
-                Entry::Mark(mark) => (Some(mark.position), interval.mark(corrected(context, mark), &ids)),
+                Entry::Mark(mark) => {
+                    let (position, part) = (mark.position, interval.mark(corrected(context, mark), &ids));
+                    let mut idle_part = || interval.cut_idle_mark(self.follower.stored_mark_interval_us()?);
+                    (Some(position), part.map(|part| part.or_else(&mut idle_part)))
+                }
                 entry => (None, interval.push(&entry)),
             };
             if marked.is_some() || matches!(part, Ok(Some(_))) {
@@ -313,12 +326,13 @@ impl<'a> Session<'a> {
         if let Some(position) = saved.filter(|_| !signals.is_capturing && signals.captures == captures) {
             reader.acknowledge(position).attempt(|| READ_FAILED)?;
         }
-        let Some(Interval { base, segments, until, has_catalog_change, .. }) = &self.state.interval else {
-            return Ok(());
-        };
+        let Some(interval) = &self.state.interval else { return Ok(()) };
+        let Interval { base, segments, until, has_catalog_change, .. } = interval;
         // The mark of a lagging replica is older than its request.
         if let Some(outlet) = outlet.filter(|it| base.is_complete && it.snapshots.delivered() >= base.sequence) {
             control.lock().recovery.tip = until.map(|until| (base.sequence, *segments, until));
+            // A set is recovered to one time, so `status` promises no more of a member than its depots can show.
+            let until = if self.follower.policy.set.is_some() { Some(interval.stored_until()) } else { *until };
             outlet.segments.note_caught_up(until.map_or(request.at, |until| request.at.min(monotonic(context, until))));
         }
         control.update(|shared| {

@@ -155,6 +155,17 @@ impl Interval {
         Ok(part)
     }
 
+    /// Returns the newest idle mark as a finished part, if the stored parts end at least `age_us` before it.
+    pub(super) fn cut_idle_mark(&mut self, age_us: i64) -> Option<Vec<u8>> {
+        let is_due = self.until?.0.saturating_sub(self.stored_until().0) >= age_us;
+        (is_due && !self.idle_mark.is_empty()).then(|| self.cut())
+    }
+
+    /// The last time to which the finished parts alone can restore the source.
+    pub(super) fn stored_until(&self) -> WallTime {
+        self.part_until.unwrap_or(self.base.time)
+    }
+
     /// Ends this journal interval with a gap, and returns the final encoded entries. Buffered transactions are omitted,
     /// because no `Mark` entry will confirm them.
     pub(super) fn end(&mut self, gap: Gap) -> Vec<u8> {

@@ -270,7 +270,13 @@ fn maintain(agent: &AgentState, source: SourceId, control: &Control) {
     let _slots = control.lock_slots();
     let is_followed = agent.policy_cache().followed(source).is_some();
     let is_masked = agent.context().registered(source).is_ok_and(|it| is_masking(&it.facts.profile));
-    let failure = agent.context().release_unused_slots(source, is_followed && !is_masked).err();
+    let (context, has_left) = (agent.context(), agent.policy_cache().contract(source).is_none());
+    // A former agent's copy of the journal may have transactions that no depot has. It goes with the rest of its cache.
+    let failure = if has_left && matches!(agent.folder().source(source), Ok(Some(_))) {
+        agent.folder().release_only_slots(source, &|it| context.drop_slot(it)).err()
+    } else {
+        context.release_unused_slots(source, is_followed && !is_masked).err()
+    };
     let was_known = std::mem::replace(&mut control.lock().has_undropped_slot, failure.is_some());
     if let Some(failure) = failure.filter(|_| !was_known) {
         tracing::warn!(%source, why = failure.chain().join(": "), next = failure.next(), "failed to drop a replication slot");

@@ -38,6 +38,38 @@ fn cached(site: &Site, agent: &str) -> usize {
 }
 
 #[test]
+fn a_source_keeps_its_profile_and_thresholds_there_and_back() {
+    let site = with_standby();
+    site.place.change(
+        "cmdb.db",
+        "CREATE TABLE snmp (id INTEGER PRIMARY KEY, a, b); INSERT INTO snmp VALUES (1, 'in-a', 'in-b')",
+    );
+    let set = |agent: &str, columns: &str, threshold: &str| {
+        let profile = format!("name = 'own'\nproduct = 'Own'\n[[records]]\nclasses = ['snmp']\nomit = [{columns}]");
+        let file = format!("{agent}.toml");
+        std::fs::write(site.place.path(&file), profile).unwrap();
+        site.daemons
+            .ask(&["source", "set", "cmdb", "--agent", agent, "--profile", &file, "--threshold", threshold])
+            .done();
+        site.daemons.ask(&["backup", "cmdb", "--timeout", "2m"]).done();
+    };
+    let moved = |agent: &str| {
+        let ran = move_to(&site, agent, &["--no-restore", "--url", &site.place.url("cmdb.db")]).done();
+        assert!(ran.err.contains("keeps the profile of its newest snapshot, own"), "{ran:?}");
+        let stored =
+            site.daemons.ask(&["export", "cmdb@latest", "--format", "jsonl", "--key", "keys/DE.key"]).done().out;
+        let settings = site.daemons.ask(&["config", "show", "--agent", agent]).done().out;
+        (stored.contains("in-a"), stored.contains("in-b"), settings)
+    };
+    set("a1", "'a'", "removed=7%");
+    let (has_a, has_b, settings) = moved("a2");
+    assert!(!has_a && has_b && settings.contains("removed=7%"), "{settings}");
+    set("a2", "'a', 'b'", "removed=9%");
+    let (has_a, has_b, settings) = moved("a1");
+    assert!(!has_a && !has_b && settings.contains("removed=9%"), "{settings}");
+}
+
+#[test]
 fn slow_a_failover_that_can_not_work_fences_nobody() {
     let site = with_standby();
     let refused = |arguments: &[&str], text: &str| {

@@ -45,6 +45,31 @@ fn postgres_pair(test: &str) -> Option<(postgres::Cluster, postgres::Cluster, Si
 }
 
 #[test]
+fn a_postgres_plan_fails_until_the_standby_can_continue_the_journal() {
+    let Some(home) = postgres::logical_clusters("a standby's journal").next() else { return };
+    let standby = postgres::clusters("a standby's journal").remove(0).again();
+    home.psql("postgres", "CREATE DATABASE app");
+    home.psql("app", "CREATE TABLE device (id int PRIMARY KEY)");
+    let site = protected(&home.url("app"), &standby.url("app"));
+    plan(&site).done();
+    site.daemons.ask(&["source", "set", "app", "--continuous"]).done();
+    let ran = plan(&site).ended_with(3);
+    assert!(ran.err.contains("continuous protection would stop") && ran.err.contains("SET wal_level"), "{ran:?}");
+}
+
+#[test]
+fn slow_a_mysql_plan_fails_while_the_standby_has_no_binlog() {
+    let Some(installation) = mysql::installations("a standby's binlog").pop() else { return };
+    let home = installation.start(&["--log-bin=binlog", "--binlog-format=ROW", "--server-id=1"]);
+    let standby = installation.start(&["--skip-log-bin"]);
+    home.create("app", "CREATE TABLE device (id int PRIMARY KEY)");
+    let site = protected(&home.url("app"), &standby.url("app"));
+    site.daemons.ask(&["source", "set", "app", "--continuous"]).done();
+    let ran = plan(&site).ended_with(3);
+    assert!(ran.err.contains("continuous protection would stop") && ran.err.contains("log_bin"), "{ran:?}");
+}
+
+#[test]
 fn slow_a_postgres_plan_that_passes_keeps_the_owner_there_and_back() {
     let Some((home, standby, site)) = postgres_pair("owners at a standby") else { return };
     let drill = || site.daemons.ask(&[&["drill", "run", "app", "--kind", "region-loss"], &RUN[5..]].concat());

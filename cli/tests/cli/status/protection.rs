@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::cluster::installed;
+use crate::cluster::site::Site;
 use crate::mysql::assert_prints;
 
 #[test]
@@ -91,4 +92,32 @@ fn history_that_went_with_a_depot_is_reported_until_it_is_forgotten() {
     assert!(site.snapshots("cmdb").iter().all(|it| it["places"] == json!(["v3"])));
     let status = site.daemons.ask(&["status", "--json"]).documents().remove(0);
     assert!(!status["findings"].to_string().contains("snapshots_lost"), "{status}");
+}
+
+#[test]
+fn a_few_snapshots_without_a_copy_are_noticed_among_many() {
+    let mut site = installed();
+    site.wait_for("cmdb", 1);
+    site.daemons.ask(&["schedule", "pause", "cmdb"]).done();
+    let back_up = |site: &Site, until: usize| {
+        while site.snapshots("cmdb").len() < until {
+            site.daemons.ask(&["backup", "cmdb", "--timeout", "2m"]).done();
+        }
+    };
+    let give_up = |site: &mut Site, depot: &str| {
+        site.kill(depot);
+        site.daemons.ask(&["depot", "mark-lost", depot, "--yes"]).done();
+    };
+    back_up(&site, 4);
+    site.daemons.ask(&["schedule", "set", "cmdb", "--copies", "1"]).done();
+    give_up(&mut site, "v2");
+    site.place.day(1);
+    back_up(&site, 6);
+    give_up(&mut site, "v1");
+    site.start("v2");
+    site.daemons.ask(&["depot", "activate", "v2", "--yes"]).done();
+    back_up(&site, 17);
+    let lost = site.daemons.ask(&["snapshots", "cmdb"]).done().out.matches("no copy").count();
+    assert!(lost > 1);
+    assert_prints(&site.daemons.ask(&["status"]).ended_with(1), &[&format!("{lost} snapshots can't be restored")]);
 }

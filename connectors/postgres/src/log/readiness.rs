@@ -137,6 +137,16 @@ pub(super) fn require(endpoint: &Endpoint, missing: &[Prerequisite]) -> Result<(
     Err(error.advise(remedies.join("\n")))
 }
 
+/// Checks the settings and the plugin, from any database of the server.
+pub(super) fn check_server(
+    session: &mut Session,
+    endpoint: &Endpoint,
+    slot: &str,
+) -> Result<Vec<Prerequisite>, SourceError> {
+    let missing = missing(session, endpoint, slot)?;
+    Ok(if missing.is_empty() { try_plugin(session)?.into_iter().collect() } else { missing })
+}
+
 /// Checks the settings, tries what no setting shows, and lists the tables that the log does not fully describe.
 pub(super) fn check(session: &mut Session, endpoint: &Endpoint, slot: &str) -> Result<Readiness, SourceError> {
     let mut missing = missing(session, endpoint, slot)?;

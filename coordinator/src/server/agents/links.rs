@@ -3,10 +3,13 @@
 //! Holds a bounded queue for each agent, the time of its last message, and its active runs. A new stream from the same
 //! agent replaces and closes the old one. If an agent does not read its orders, its stream is closed, and the orders
 //! are sent again on the next stream.
+//!
+//! Two processes with one identity keep replacing each other's streams. That is reported as a problem of the agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use strongroom_host::problems::{Problem, bounded};
+use std::time::Duration;
+use strongroom_host::problems::{Kind, Problem, bounded};
 use strongroom_proto::agents::v1::{JobAnswer, JobCall};
 use strongroom_proto::common::v1::{JobRequest, JobState};
 use strongroom_proto::operators::v1::AgentUnavailable;
@@ -25,6 +28,11 @@ use crate::state::schedule::runs::RunCause;
 
 /// Maximum queued orders per agent.
 const ORDERS_MAX: usize = 256;
+/// An agent counts as cloned while this many of its working streams were replaced within `CLONE_PERIOD`. A restart closes
+/// the stream first, and a stream that the network has broken has been silent for longer than `WORKING_SILENCE_MAX`.
+const CLONE_REPLACEMENTS: usize = 3;
+const CLONE_PERIOD: Duration = Duration::from_mins(1);
+const WORKING_SILENCE_MAX: Duration = Duration::from_secs(8);
 
 /// The outgoing messages for an agent.
 pub(super) type Orders = mpsc::Receiver<Result<ToAgent, Status>>;
@@ -37,6 +45,8 @@ pub struct AgentLinks(Mutex<Inner>);
 struct Inner {
     next: u64,
     links: BTreeMap<AgentId, Link>,
+    /// When the newest working streams of each agent were replaced, the oldest first.
+    replaced: BTreeMap<AgentId, Vec<MonotonicTime>>,
     touched: BTreeSet<SourceId>,
     journals: JournalReports,
 }
@@ -83,10 +93,12 @@ impl AgentLinks {
         inner.next += 1;
         let number = inner.next;
         let attending = ConnectedAgent { holds, ..ConnectedAgent::default() };
-        inner.links.insert(
-            agent,
-            Link { number, queue, heard: now, clock: None, problems: Vec::new(), attending, calls: None },
-        );
+        let link = Link { number, queue, heard: now, clock: None, problems: Vec::new(), attending, calls: None };
+        if inner.links.insert(agent, link).is_some_and(|old| now.since(old.heard) <= WORKING_SILENCE_MAX) {
+            let times = inner.replaced.entry(agent).or_default();
+            times.push(now);
+            times.drain(..times.len().saturating_sub(CLONE_REPLACEMENTS));
+        }
         (LinkKey { agent, number }, orders)
     }
 
@@ -179,11 +191,17 @@ impl AgentLinks {
 
     /// The status of each connected agent.
     pub(crate) fn health(&self, now: MonotonicTime) -> BTreeMap<AgentId, AgentHealth> {
-        let health = |link: &Link| {
+        let inner = self.inner();
+        let health = |agent: &AgentId, link: &Link| {
             let ago_ms = u64::try_from(now.since(link.heard).as_millis()).unwrap_or(u64::MAX);
-            AgentHealth { ago_ms, clock: link.clock, problems: link.problems.clone() }
+            let recent = inner.replaced.get(agent).into_iter().flatten().filter(|at| now.since(**at) < CLONE_PERIOD);
+            let clone = (recent.count() >= CLONE_REPLACEMENTS).then(|| {
+                Kind::AGENT_CLONED
+                    .problem("two processes connect with its identity, and interrupt each other's backups")
+            });
+            AgentHealth { ago_ms, clock: link.clock, problems: link.problems.iter().cloned().chain(clone).collect() }
         };
-        self.inner().links.iter().map(|(agent, link)| (*agent, health(link))).collect()
+        inner.links.iter().map(|(agent, link)| (*agent, health(agent, link))).collect()
     }
 
     /// Whether any source has been marked for rereading since the scheduler last called `look`.
@@ -258,6 +276,19 @@ mod tests {
         links.detach(old);
         let (attendance, _) = links.look(MonotonicTime::from_nanos(7_000_000));
         assert_eq!((attendance[&AGENT].heard_ago_ms, attendance[&AGENT].holds.len()), (7, 1));
+    }
+
+    #[test]
+    fn streams_that_keep_replacing_each_other_are_reported_as_a_clone() {
+        let links = AgentLinks::default();
+        let at = |seconds: u64| MonotonicTime::ORIGIN.plus(Duration::from_secs(seconds));
+        let connect =
+            |seconds: &[u64]| seconds.iter().for_each(|it| drop(links.attach(AGENT, BTreeSet::new(), at(*it))));
+        let is_cloned = |seconds| links.health(at(seconds))[&AGENT].problems.iter().any(|it| it.kind == "agent_cloned");
+        connect(&[0, 15, 30, 45, 46]);
+        assert!(!is_cloned(46), "the earlier streams had fallen silent");
+        connect(&[47, 48]);
+        assert!(is_cloned(48) && !is_cloned(110));
     }
 
     #[test]

@@ -38,6 +38,7 @@ pub(super) fn document(rows: &Rows, request: &GetRetentionRequest, now: Now) -> 
     } else {
         let state = retention::state(rows, source, now).map_err(|error| unreadable(&error))?;
         let state = state.ok_or_else(|| rejected("missing", "there is no such source"))?;
+        let state = retention::sets::with_set_shares(rows, state).map_err(|error| unreadable(&error))?;
         let absorbing = retention::absorbing(rows, source).map_err(|error| unreadable(&error))?;
         serde_json::to_vec(&StateDocument { state, absorbing })
     };

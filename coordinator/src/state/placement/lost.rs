@@ -6,14 +6,8 @@ use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
 use super::protection::{confirmed, confirming};
 use super::snapshot_holders;
 use crate::state::catalog::damage::{damaged_in, uncollected};
-use crate::state::catalog::retention::snapshot_at;
-use crate::state::catalog::retention::tombstones;
+use crate::state::catalog::retention::{Tracked, snapshot_at, tombstones};
 use crate::state::{Rows, Unreadable, query};
-
-/// Number of retained snapshots that are sampled to decide whether a full count of lost snapshots is needed. A lost
-/// depot takes a consecutive range of snapshots with it, so an evenly spaced sample finds most losses. Sampling keeps
-/// the cost of `status` independent of the history's length.
-const SNAPSHOTS_SAMPLED: u64 = 8;
 
 /// Whether a snapshot is lost: a depot once confirmed storing it, but no copy is known now, not even a damaged one.
 pub(crate) fn is_lost(rows: &Rows, source: SourceId, sequence: u64) -> Result<bool, Unreadable> {
@@ -27,19 +21,24 @@ pub(crate) fn is_lost(rows: &Rows, source: SourceId, sequence: u64) -> Result<bo
     Ok(snapshot_holders(rows, &id, &row)?.is_empty())
 }
 
-/// The number of a source's retained snapshots that are lost. Checks a sample first, and returns 0 if no sampled
-/// snapshot is lost.
+/// The number of a source's retained snapshots that are lost.
+///
+/// A depot confirms an increment only while it has the earlier snapshots of its chain. So each chain is searched from its
+/// end, until a snapshot has a copy.
 pub(crate) fn count_lost(rows: &Rows, source: SourceId) -> Result<u64, Unreadable> {
     if !has_lost_a_depot(rows, source)? {
         return Ok(0);
     }
     let retained = uncollected(rows, source)?.without(&tombstones(rows, source)?.forgotten);
-    let count = |step: usize| -> Result<u64, Unreadable> {
-        let mut sequences = retained.numbers().step_by(step);
-        sequences.try_fold(0, |lost, sequence| Ok(lost + u64::from(is_lost(rows, source, sequence)?)))
-    };
-    let step = usize::try_from(retained.count().div_ceil(SNAPSHOTS_SAMPLED)).unwrap_or(usize::MAX).max(1);
-    if count(step)? == 0 { Ok(0) } else { count(1) }
+    let chains = rows.get::<Tracked>(&source)?.map(|it| it.chains).unwrap_or_default();
+    let (mut lost, mut next) = (0, retained.last());
+    while let Some(sequence) = next {
+        let has_copy = sequence <= chains.known && !confirmed(rows, source, sequence)?.is_empty();
+        lost += u64::from(!has_copy && is_lost(rows, source, sequence)?);
+        let checked_from = chains.starts.floor(sequence).filter(|_| has_copy).unwrap_or(sequence);
+        next = checked_from.checked_sub(1).and_then(|before| retained.floor(before));
+    }
+    Ok(lost)
 }
 
 /// Whether a depot that has stored the source was ever marked as lost.

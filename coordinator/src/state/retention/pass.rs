@@ -7,7 +7,7 @@ use strongroom_retention::rules::Entry;
 use strongroom_retention::state::SourceState;
 use strongroom_retention::tags::KnownTags;
 
-use super::{history, known_tags, needs_pruning};
+use super::{history, known_tags, needs_pruning, sets};
 use crate::state::base::rows::{Rows, Unreadable};
 
 /// Reads a source's history one page at a time, so that the leader can serve requests in between.
@@ -36,7 +36,8 @@ impl RetentionPass {
         let source = self.state.source;
         let page = history(rows, source, self.history.last().map_or(0, |entry| entry.sequence))?;
         if page.is_empty() {
-            return Ok(Self { needs_pruning: needs_pruning(rows, source)?, has_more: false, ..self });
+            let state = sets::with_set_shares(rows, self.state)?;
+            return Ok(Self { state, needs_pruning: needs_pruning(rows, source)?, has_more: false, ..self });
         }
         if self.state.needs_tags() {
             self.tags.extend(known_tags(rows, source, &page)?);

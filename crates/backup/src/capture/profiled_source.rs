@@ -87,7 +87,9 @@ impl ProfiledSource {
 }
 
 /// The first profile that comes with the program and recognises these classes.
-fn recognise<'a, I: Iterator<Item = &'a str>>(names: impl Fn() -> I) -> Result<Option<(Profile, Scope)>, SourceError> {
+pub(super) fn recognise<'a, I: Iterator<Item = &'a str>>(
+    names: impl Fn() -> I,
+) -> Result<Option<(Profile, Scope)>, SourceError> {
     for known in known_profiles().iter().filter(|known| names().any(|class| unqualified(class) == known.marker)) {
         let broken = |error: crate::snapshot::profile::ProfileError| {
             SourceError::engine(Code::Internal, known.name, error.to_string())

@@ -1,9 +1,10 @@
 //! Checks whether a source's transaction log can be followed, and drops its replication slot.
 
 use strongroom_agent_state::registered::RegisteredSource;
+use strongroom_agent_state::standby::StandbyTarget;
 use strongroom_backup::capture::backup::{log_readiness, masked_refusal};
 use strongroom_backup::snapshot::profile::is_masking;
-use strongroom_connector::log::{Readiness, TransactionLog};
+use strongroom_connector::log::{Prerequisite, Readiness, TransactionLog};
 use strongroom_core::id::SourceId;
 use strongroom_host::problems::Kind;
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -16,6 +17,7 @@ use crate::installation::agent_job::{Need, RemoteJob};
 use crate::installation::coordinator::{Coordinator, rows};
 use crate::installation::finding::Finding;
 use crate::installation::login::Login;
+use crate::installation::secret::Secret;
 
 /// Checks the server of a registered source, from the host of its agent.
 pub fn check(client: &Client, name: &str) -> Result<Readiness, Failure> {
@@ -36,6 +38,17 @@ pub fn check_connection(client: &Client, connection: &super::connection::Connect
         &Login { url: connection.url.clone().into(), password, profile: connection.profile.clone() },
         None,
     )
+}
+
+/// What keeps a source's journal from continuing in a database that need not exist yet, each with its remedy.
+pub(crate) fn obstacles(client: &Client, target: &StandbyTarget, id: SourceId) -> Result<Vec<String>, Failure> {
+    let password = Login::password(target.password_file.as_deref(), target.password.clone().map(Secret::new).as_ref())?;
+    let login = Login { url: target.url.clone().into(), password, profile: String::new() };
+    let missing = transaction_log(client, &login)?.check_server(id);
+    let missing =
+        missing.attempt(|| format!("can't check {} for continuous protection", client.redact(&target.url)))?;
+    let describe = |it: &Prerequisite| format!("continuous protection would stop: {}. {}", it.problem, it.remedy);
+    Ok(missing.iter().map(|it| text::shown(&describe(it))).collect())
 }
 
 fn check_login(client: &Client, login: &Login, id: Option<SourceId>) -> Result<Readiness, Failure> {

@@ -182,6 +182,7 @@ fn add_comparison(
     let captured = pairs
         .iter()
         .filter_map(|(class, outcome)| Some((class.schema.name.as_str(), outcome.filter(|it| it.incremental)?.tally)));
+    crate::capture::settings::record_thresholds(body, &detection.settings.thresholds).map_err(BackupError::Json)?;
     let mut detected = detection.run(body, captured.collect(), what.profile.as_deref());
     detected.comparison.is_unconfirmed = !crate::snapshot::caveats::unconfirmed(body).is_empty();
     detected.comparison.login_expires = body.source_position.remove(login_expiry::POSITION_KEY);

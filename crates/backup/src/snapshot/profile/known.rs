@@ -10,7 +10,7 @@ use super::document::{ProfileError, parse_document, parse_profile, read_file};
 /// The profile that recognises the source, if any does.
 pub const AUTO: &str = "auto";
 /// No profile.
-const NONE: &str = "none";
+pub(crate) const NONE: &str = "none";
 /// Ends the choice of a source that is masked at capture. A release without masking refuses such a choice, instead of
 /// storing the source unmasked.
 const MASKED: &str = "+masked";

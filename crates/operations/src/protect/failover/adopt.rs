@@ -2,6 +2,8 @@
 //!
 //! The id key comes from the keyring, and the checkpoint from the newest snapshot that can be read. The signing key is new.
 //! The spool starts empty, so the next snapshot is a full one that needs nothing from the former region.
+//!
+//! The profile, the thresholds and the time zone describe the data, so they come with it, from that snapshot.
 
 use std::sync::Arc;
 
@@ -9,11 +11,13 @@ use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::registered::{RegisteredSource, SourceDescription, SourceFacts, SourceSecrets};
 use strongroom_agent_state::standby::StandbyTarget;
 use strongroom_backup::capture::checkpoint::CheckpointStore;
+use strongroom_backup::capture::settings::{CarriedProfile, carried_profile, thresholds_of};
 use strongroom_backup::snapshot::masking::is_masked;
 use strongroom_connector::time_zone::POSITION_KEY;
 use strongroom_core::error::Code;
 use strongroom_core::seal::Keyring;
 use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::text;
 
 use crate::Client;
 use crate::installation::depots::CatalogSource;
@@ -58,10 +62,17 @@ impl Adoption<'_> {
             sequence = newest.sequence;
             checkpoint.continue_after(sequence, snapshot, head);
         }
+        let profile = match self.profile()? {
+            CarriedProfile::Unchanged => target.profile.clone(),
+            CarriedProfile::Choice(choice) => choice,
+            CarriedProfile::File { text, .. } => {
+                profiles::remembered(&folder.keep_profile(id, &text).attempt(what)?.display().to_string())?
+            }
+        };
         let facts = SourceFacts {
             id,
             url: client.redact(&target.url),
-            profile: profiles::with_masking(&target.profile, is_masked),
+            profile: profiles::with_masking(&profile, is_masked),
             added: client.clock.wall(),
             host_group: derived_host_group(client, folder, &target.url)?,
             password_file: target.password_file.clone(),
@@ -70,7 +81,9 @@ impl Adoption<'_> {
         super::unsent::remove_local_snapshots(client, folder, id)?;
         client.installation().agent_files.set_delivered(folder, id, sequence)?;
         folder.keep_keyring(id, &keyring).and_then(|()| folder.keep(&registered)).attempt(what)?;
-        // The zone describes the data, so it moves with it.
+        if let Some(thresholds) = thresholds_of(&selected.snapshot.body) {
+            folder.set_thresholds(&source.name, &thresholds).attempt(what)?;
+        }
         if let Some(zone) = selected.snapshot.body.source_position.get(POSITION_KEY)
             && !matches!(folder.time_zone(&source.name), Ok(Some(_)))
         {
@@ -80,6 +93,30 @@ impl Adoption<'_> {
         let store = CheckpointStore::new(Arc::clone(folder.disk()), &folder.state_of(id), host, id).attempt(what)?;
         checkpoint.write(&store, client.entropy.as_ref()).attempt(what)?;
         describe(client, folder, &registered)
+    }
+
+    fn profile(&self) -> Result<CarriedProfile, Failure> {
+        let carried = carried_profile(&self.selected.snapshot.view()?, &self.target.profile);
+        carried.attempt(|| format!("can't read the profile of {}", self.source.name))
+    }
+
+    /// A sentence for each setting of this host that the snapshot's will replace.
+    pub(super) fn carried_settings(&self) -> Result<Vec<String>, Failure> {
+        let (name, own) = (&self.source.name, &self.target.profile);
+        let profile = match self.profile()? {
+            CarriedProfile::Unchanged => None,
+            CarriedProfile::Choice(choice) | CarriedProfile::File { name: choice, .. } => Some(format!(
+                "it keeps the profile of its newest snapshot, {}, instead of this host's {}. To change that afterwards: \
+                 strongroom source set {name} --profile NAME",
+                text::shown(&choice),
+                text::shown(own)
+            )),
+        };
+        let own = self.folder.thresholds(name).unwrap_or_default();
+        let thresholds = thresholds_of(&self.selected.snapshot.body).filter(|it| !own.is_empty() && *it != own);
+        let thresholds =
+            thresholds.map(|_| "it keeps the thresholds of its newest snapshot, not this host's".to_owned());
+        Ok(profile.into_iter().chain(thresholds).collect())
     }
 
     /// The source's keyring, and its secrets with the recovered id key and a new signing key.

@@ -22,7 +22,7 @@ use strongroom_proto::operators::v1::{
 
 use super::adopt::Adoption;
 use super::plan::Hosts;
-use super::target::{self, Readiness, RestoreLogin};
+use super::target::{self, RestoreLogin};
 use super::unsent;
 use crate::Client;
 use crate::installation::agents::BackupRequest;
@@ -247,20 +247,25 @@ impl Takeover {
             return Err(blocked(format!("this host holds {count} of {name} that no depot has"), next));
         }
         let (source, mut selected) = cx.open_snapshot(&self.row)?;
-        Adoption { client: cx.client, folder: &cx.folder, source: &source, target: &self.target, selected: &selected }
-            .keys()?;
+        let (client, folder) = (cx.client, &cx.folder);
+        let adoption = Adoption { client, folder, source: &source, target: &self.target, selected: &selected };
+        adoption.keys()?;
+        let (mut notes, mut problems) = (adoption.carried_settings()?, Vec::new());
         if self.restores && !self.is_in("restored") {
             self.advance(cx, &mut selected)?;
             self.report.snapshot = Some(selected.head().snapshot.to_string());
-            let suspect = crate::read::suspect::warning(&selected);
-            let Readiness { problems, unchecked } = target::readiness(cx.client, selected, self.restore_request(cx))
+            notes.extend(crate::read::suspect::warning(&selected));
+            let readiness = target::readiness(cx.client, selected, self.restore_request(cx))
                 .map_err(|failure| suggest_restore_login(cx, failure))?;
-            for warning in suspect.iter().chain(&problems).chain([&unchecked]) {
-                cx.client.warn(format!("{name}: {warning}"));
-            }
-            let target = &self.report.target;
-            self.report.incomplete = problems.first().map(|first| format!("{target} is not ready for {name}: {first}"));
+            problems = readiness.problems;
+            notes.push(readiness.unchecked);
         }
+        problems.extend(target::journal_problems(cx.client, &self.target, &self.row));
+        for warning in problems.iter().chain(&notes) {
+            cx.client.warn(format!("{name}: {warning}"));
+        }
+        let target = &self.report.target;
+        self.report.incomplete = problems.first().map(|first| format!("{target} is not ready for {name}: {first}"));
         Ok(())
     }
 
@@ -324,6 +329,8 @@ impl Takeover {
     pub(super) fn restore_and_adopt(&mut self, cx: &mut Context<'_>) -> Result<(), Failure> {
         (self.row, self.read_at) = (read_source(&mut cx.coordinator, &self.row.source)?.0, cx.client.clock.monotonic());
         let state = self.row.move_state.clone().ok_or_else(|| self.stopped())?;
+        // The plan's problems were warnings. From here on, only the restore can leave the move incomplete.
+        self.report.incomplete = None;
         if state.phase == "fenced" && self.restores {
             self.restore(cx, &state)?;
         }

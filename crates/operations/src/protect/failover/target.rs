@@ -15,13 +15,13 @@ use strongroom_proto::operators::v1::SourceRow;
 use super::takeover::{Options, blocked};
 use crate::Client;
 use crate::installation::coordinator::Coordinator;
-use crate::installation::coordinator::rows::{id_of, name};
+use crate::installation::coordinator::rows::{id_of, is_continuous, name};
 use crate::installation::coordinator::topology::Topology;
 use crate::read::profiles;
 use crate::read::reader::SelectedSnapshot;
 use crate::restore::Destination;
 use crate::restore::full::{FullRequest, FullRestore};
-use crate::sources::{NewSource, standby};
+use crate::sources::{NewSource, log, standby};
 
 /// A login that is used for the restore of a move only, and is not saved.
 #[derive(Clone, Copy, Debug)]
@@ -75,7 +75,7 @@ pub struct Readiness {
 }
 
 /// The target of a source whose standby is this host's agent.
-pub struct LocalStandby(StandbyTarget);
+pub struct LocalStandby(StandbyTarget, SourceRow);
 
 impl LocalStandby {
     /// The target that a failover would use. `None` on any other host than the standby's.
@@ -83,7 +83,7 @@ impl LocalStandby {
         let Some(folder) = client.agent_folder()? else { return Ok(None) };
         let topology = Topology::read(&mut Coordinator::look(client)?)?;
         let own = topology.agent(&folder.agent().to_string()).filter(|own| own.name == source.standby);
-        own.map(|own| select(client, &folder, &own.name, source, None).map(Self)).transpose()
+        own.map(|own| select(client, &folder, &own.name, source, None).map(|it| Self(it, source.clone()))).transpose()
     }
 
     /// What would keep the application from working after a failover to a snapshot. Nothing is written.
@@ -93,8 +93,20 @@ impl LocalStandby {
         selected: SelectedSnapshot,
         options: Options,
     ) -> Result<Readiness, Failure> {
-        readiness(client, selected, request(&self.0, options))
+        let mut readiness = readiness(client, selected, request(&self.0, options))?;
+        readiness.problems.extend(journal_problems(client, &self.0, &self.1));
+        Ok(readiness)
     }
+}
+
+/// What would keep a continuous source's journal from continuing at a target. A failed check is such a problem, so that
+/// it stops no failover.
+pub(super) fn journal_problems(client: &Client, target: &StandbyTarget, row: &SourceRow) -> Vec<String> {
+    if !is_continuous(row) {
+        return Vec::new();
+    }
+    let obstacles = id_of(row).and_then(|id| log::obstacles(client, target, id));
+    obstacles.unwrap_or_else(|failure| vec![text::shown(&failure.chain().join(": "))])
 }
 
 /// The target: the given one, else the standby target, else the database that this host backed up before.

@@ -54,11 +54,11 @@ pub fn select_point(client: &Client, name: &str, wanted: &str) -> Result<SetPoin
     Ok(SetPoint { time, members: names.iter().map(select).collect::<Result<_, _>>()? })
 }
 
-/// The newest common point of a set's continuous members. It warns if a gap makes that point older.
+/// The newest common point of a set's continuous members. It warns of the transactions after that point.
 fn newest(client: &Client, set: &str, members: &[&str]) -> Result<WallTime, Failure> {
     let readers = members.iter().map(|member| SnapshotReader::open(&format!("{member}@latest"), client));
     let readers = readers.collect::<Result<Vec<_>, _>>()?;
-    let (mut journals, mut reached) = (Vec::new(), WallTime(i64::MAX));
+    let (mut journals, mut reached, mut commits) = (Vec::new(), (WallTime(i64::MAX), ""), Vec::new());
     for (member, reader) in members.iter().zip(&readers) {
         let source = reader.manifests().select(&format!("{member}@latest"))?.head().source;
         let journal = SourceJournal::open(client, reader, source)?;
@@ -69,8 +69,18 @@ fn newest(client: &Client, set: &str, members: &[&str]) -> Result<WallTime, Fail
                 "no member's changes after {end} are included: the journal of {member} ends there, because {gap}"
             ));
         }
-        reached = reached.min(point.time);
+        reached = reached.min((point.time, member));
+        commits.extend(point.last.map(|it| (member, it.time)));
         journals.push(journal);
+    }
+    let (reached, limiting) = reached;
+    for (member, last) in commits.into_iter().filter(|(_, last)| *last > reached) {
+        client.warn(format!(
+            "the transactions of {member} from {} to {} are left out, because the journal of {limiting} ends before \
+             them. To get them, restore that member alone: strongroom restore {member} --at latest --to URL",
+            text::fine_time(reached),
+            text::fine_time(last)
+        ));
     }
     let time = common_time(&journals, reached)?.ok_or_else(|| {
         Failure::new(Code::JournalGap, format!("the journals of the recovery set {set} have no point in common"))
