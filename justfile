@@ -39,6 +39,12 @@ fix:
 test FILTER="":
     cargo nextest run --workspace --locked {{ if FILTER == "" { "" } else { "--ignore-default-filter " + quote(FILTER) } }}
 
+# Runs random walks over a real cluster; chaos-tests/README.md has the options.
+[positional-arguments]
+walk *ARGS:
+    cargo build --release --locked
+    PYTHONPATH=chaos-tests python3 -B -m walk --program "${CARGO_TARGET_DIR:-target}/release/strongroom" "$@"
+
 # Builds the documentation of the code.
 doc:
     RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked

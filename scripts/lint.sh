@@ -27,7 +27,7 @@ echo "${#python[@]} Python files (${#python_source[@]} of them source), ${#shell
 status=0
 ruff check --no-cache -- "${python[@]}" || status=1
 ruff format --no-cache --check -- "${python[@]}" || status=1
-MYPYPATH=bench:deploy/applications:crates/testkit/standins mypy --strict --explicit-package-bases --follow-imports=silent --cache-dir=/dev/null -- "${python_source[@]}" || status=1
+MYPYPATH=bench:chaos-tests:deploy/applications:crates/testkit/standins mypy --strict --explicit-package-bases --follow-imports=silent --cache-dir=/dev/null -- "${python_source[@]}" || status=1
 shellcheck -- "${shell[@]}" || status=1
 oxlint --deny-warnings console/src console/tests || status=1
 exit "$status"

@@ -1,0 +1,1 @@
+"""A seeded random walk over a real three-host cluster, checked against a small model. See ../README.md."""

@@ -1,0 +1,252 @@
+"""Compares the installation with the model after each step."""
+
+import json
+import re
+import shutil
+from pathlib import Path
+from random import Random
+from typing import Any
+
+from .cluster import DONE, Host, RefusedError, Result, format_time, holds_within, parse_time
+from .database import DIGEST, SCRATCH_PORT, url
+from .model import DAY, OMITTED_SECRET, SOURCES, TIME_ERROR, WINDOW_DAYS, ViolationError, person_name
+from .world import World
+
+# How long a read may fail after a mishap, while the cluster notices it and elects a leader.
+OUTAGE_SECONDS = 90
+DATA_SUFFIXES = (".pack", ".segment", ".manifest", ".tree")
+
+
+def check_all(world: World, dice: Random) -> None:
+    require_running(world)
+    status = ask(world, "status")
+    snapshots = {source: ask(world, f"snapshots {source}") for source in SOURCES}
+    journals = {it["name"]: it.get("journal") for it in status["sources"]}
+    note_promises(world, journals)
+    check_newest_points(world, dice)
+    source = dice.choice(["busy", "busy", "idle"])
+    if dice.random() < 0.5 or not check_earlier_point(world, source, journals[source], dice):
+        check_snapshot(world, source, snapshots[source], dice)
+    check_residency(world)
+    check_revoked_keys(world, status)
+    check_retention(world, snapshots)
+
+
+def require_running(world: World) -> None:
+    for host in world.cluster.hosts:
+        if host.process is not None and host.process.poll() is not None:
+            log = (world.directory / f"{host.name}.log").read_text()[-600:]
+            raise ViolationError("exit", f"`up` in {host.name} has ended by itself: {log}")
+
+
+def ask(world: World, line: str) -> Any:
+    answers: list[Any] = []
+
+    def is_answered() -> bool:
+        require_running(world)
+        try:
+            answers.append(world.cluster.query(line))
+        except RefusedError as refusal:
+            answers.append(refusal)
+        return not isinstance(answers[-1], RefusedError)
+
+    if not holds_within(OUTAGE_SECONDS, is_answered):
+        raise ViolationError("answer", str(answers[-1]))
+    return answers[-1]
+
+
+# ---- what is promised restores exactly ----
+
+
+def is_promised(journal: Any, time: float) -> bool:
+    """Whether `status` calls a time recoverable."""
+    if not journal or not journal["recoverable_from"] or not journal["recoverable_until"]:
+        return False
+    gaps = [(parse_time(it["from"]), parse_time(it["until"]) if it["until"] else time) for it in journal["gaps"]]
+    first = gaps[0][1] if journal["has_more_gaps"] and gaps else parse_time(journal["recoverable_from"])
+    is_in_gap = any(start - TIME_ERROR <= time <= end + TIME_ERROR for start, end in gaps)
+    return first + TIME_ERROR <= time <= parse_time(journal["recoverable_until"]) and not is_in_gap
+
+
+def note_promises(world: World, journals: dict[str, Any]) -> None:
+    model = world.model
+    newest = {name: it["recoverable_until"] for name, it in journals.items() if it and it["recoverable_until"]}
+    for source, text in newest.items():
+        model.recoverable[source] = max(parse_time(text), model.recoverable.get(source, 0))
+    common = min(map(parse_time, newest.values()), default=0)
+    if all(is_promised(journal, common) for journal in journals.values()):
+        model.set_point = max(common, model.set_point or 0)
+
+
+def restore(world: World, line: str, sources: tuple[str, ...]) -> Result:
+    results = []
+
+    def is_restored() -> bool:
+        for source in sources:
+            world.scratch.drop(f"restored_{source}")
+        results.append(world.cluster.attempt(f"restore {line} {world.key} --yes", is_check=True))
+        return results[-1].code == 0
+
+    if not holds_within(OUTAGE_SECONDS, is_restored):
+        raise ViolationError("restore", str(results[-1]))
+    return results[-1]
+
+
+def target(source: str) -> str:
+    return url("restore", f"restored_{source}", SCRATCH_PORT)
+
+
+def require_state(world: World, source: str, database: str, period: tuple[float, float], what: str) -> None:
+    """Requires a state that the source had in a period, without erased names and without the omitted secret."""
+    others = "select string_agg(name, ' ') from person; select string_agg(device::text, ' ') from device"
+    server = world.scratch if database.startswith("restored_") else world.server
+    digest, _, text = server.sql(database, DIGEST + others).partition("\n")
+    history = world.model.histories[source]
+    if digest not in history.between(*period):
+        found = history.describe(digest, period[0])
+        raise ViolationError("state", f"{what} gave {source} {found}, for {format_time(period[0])}")
+    if OMITTED_SECRET in text:
+        raise ViolationError("secret", f"{what} gave a column that the profile omits")
+    if source == "busy" and any(person_name(it.person) in text for it in world.model.erasures):
+        raise ViolationError("erasure", f"{what} gave an erased name")
+
+
+def check_restore(world: World, source: str, selector: str, period: tuple[float, float]) -> None:
+    result = restore(world, f"{selector} --to {target(source)}", (source,))
+    require_state(world, source, f"restored_{source}", period, f"`{result.line}`")
+
+
+def check_newest_points(world: World, dice: Random) -> None:
+    model = world.model
+    if "busy" in model.recoverable and (model.set_point is None or dice.random() < 0.3):
+        check_restore(world, "busy", "busy --at latest", (model.recoverable["busy"], float("inf")))
+    if model.set_point is not None:
+        targets = " ".join(f"--to {source}={target(source)}" for source in SOURCES)
+        result = restore(world, f"--set app --at latest {targets}", SOURCES)
+        for source in SOURCES:
+            require_state(world, source, f"restored_{source}", (model.set_point, float("inf")), f"`{result.line}`")
+
+
+def check_earlier_point(world: World, source: str, journal: Any, dice: Random) -> bool:
+    times = [state.end + 0.5 for state in world.model.histories["busy"].states]
+    times = [time for time in times if is_promised(journal, time) and world.model.is_dated(time)]
+    if times:
+        time = Random(dice.random()).choice(times)
+        check_restore(world, source, f"{source} --at {format_time(time)}", (time, time))
+    return bool(times)
+
+
+def check_snapshot(world: World, source: str, snapshots: list[Any], dice: Random) -> None:
+    protected = [it for it in snapshots if it["protected"] and it["complete"]]
+    protected = [it for it in protected if world.model.is_dated(parse_time(it["started"]))]
+    if protected:
+        snapshot = Random(dice.random()).choice(protected)
+        # Its view opens once the other member of the set is ready.
+        started = parse_time(snapshot["started"])
+        check_restore(world, source, snapshot["snapshot"], (started, started + 15))
+
+
+# ---- restrictions hold ----
+
+
+def data_files(host: Host) -> list[Path]:
+    return [it for it in host.directory.rglob("*") if it.suffix in DATA_SUFFIXES or it.parent.name == "journal"]
+
+
+def is_reported_clear(world: World) -> bool:
+    for source in SOURCES:
+        placement = ask(world, f"placement {source}")
+        places = [it for it in placement["copies"] if not it["removed"]] + placement["former_agents"]
+        if placement["forbidden_depots"] or any(it["jurisdiction"] == world.model.forbidden for it in places):
+            return False
+    return True
+
+
+def check_residency(world: World) -> None:
+    model = world.model
+    # A directory that was put back brings its files with it. They must be gone once the cluster has healed.
+    if model.forbidden is None or world.has("image"):
+        return
+    model.is_cleared = model.is_cleared or is_reported_clear(world)
+    host = next(it for it in world.cluster.hosts if it.country == model.forbidden)
+    if model.is_cleared and (files := [it for it in data_files(host) if it.is_file()]):
+        raise ViolationError("residency", f"`placement` has reported {host.name} as cleared, but it has {files[0]}")
+
+
+def keyring_copy(world: World, key: str) -> Path:
+    return world.directory / f"{key}.keyrings"
+
+
+def read_as_thief(world: World, key: str) -> float | None:
+    """The newest commit that a key and its old keyring read from a copy of each depot."""
+    times: list[float] = []
+    for host in world.cluster.hosts:
+        repository = max(host.repositories(), key=lambda it: len(list(it.glob("journal/*/*"))), default=None)
+        if repository is None or not (repository / "format").exists():
+            continue
+        stolen = world.directory / "stolen"
+        shutil.rmtree(stolen, ignore_errors=True)
+        try:
+            shutil.copytree(repository, stolen, ignore=shutil.ignore_patterns("keys"))
+        except (shutil.Error, FileNotFoundError):
+            continue
+        shutil.copytree(keyring_copy(world, key), stolen / "keys")
+        line = f"rescue --depot stolen --key {key} --trust-keyring --source busy --format jsonl --class ci"
+        result = world.cluster.local(host, line, is_check=True)
+        times += [float(json.loads(it)["fields"]["written"]) for it in re.findall(r"^{.*", result.out, re.MULTILINE)]
+        if result.code in DONE:
+            break
+    return max(times, default=None)
+
+
+def check_revoked_keys(world: World, status: Any) -> None:
+    revoked = world.model.revoked
+    is_pending = any(it["kind"] == "revocation_pending" for it in status["findings"])
+    for key in list(revoked)[-1:]:
+        if (since := revoked[key]) is None:
+            revoked[key] = None if is_pending else world.clock.now()
+        elif (newest := read_as_thief(world, key)) is not None and newest > since:
+            raise ViolationError("revocation", f"{key} reads a commit of {newest - since:.0f} s after its revocation")
+
+
+# ---- dates hold ----
+
+
+def check_retention(world: World, snapshots: dict[str, list[Any]]) -> None:
+    model = world.model
+    listed = {it["snapshot"]: it for each in snapshots.values() for it in each}
+    for hold, snapshot in model.holds.items():
+        if snapshot not in listed:
+            raise ViolationError("hold", f"the snapshot {snapshot} of the hold {hold} is gone")
+    oldest = int(world.clock.now() // DAY) - model.daily + 2
+    days: dict[int, bool] = {}
+    for it in ask(world, f"set ls app {world.key}")[0]["snapshots"]:
+        if it["complete"]:
+            day = int(parse_time(it["window"]["lo"]) // DAY)
+            is_protected = all(listed.get(member["snapshot"], {}).get("protected") for member in it["members"])
+            days[day] = days.get(day, False) or is_protected
+    model.set_days = {day for day in model.set_days | {day for day in days if days[day]} if day >= oldest}
+    # Without all hosts, the set's manifests may be out of reach.
+    if (lost := model.set_days - days.keys()) and world.victim is None:
+        date = format_time(min(lost) * DAY)[:10]
+        raise ViolationError("set", f"daily={model.daily} has kept no snapshot of the set for {date}")
+    if any(it.promised is None for it in model.erasures):
+        dates = {it["records"][0]: it["expires"] for it in ask(world, f"erasure ls busy {world.key}") if it["records"]}
+        for erasure in model.erasures:
+            if erasure.promised is None and (expires := dates.get(f"public.person:{erasure.person}")):
+                erasure.promised = parse_time(expires)
+
+
+def check_expiry(world: World) -> None:
+    """In a healthy cluster, no snapshot has an erased person after the promised date."""
+    now = world.clock.now()
+    due = [it for it in world.model.erasures if it.promised is not None and it.promised < now]
+    if not due:
+        return
+    world.cluster.run("forget --yes")
+    times = [parse_time(it["started"]) for it in ask(world, "snapshots busy")]
+    # The date assumes regular backups. After a jump of the clock, the snapshot before the recovery window is older.
+    before_window = [it for it in times if it < now - (WINDOW_DAYS + 1) * DAY][:-1]
+    for erasure in due:
+        if any(time < erasure.deleted for time in before_window):
+            raise ViolationError("date", f"person {erasure.person} is still stored after the date of `erasure ls`")

@@ -1,0 +1,150 @@
+"""The PostgreSQL server, and the application that writes to it."""
+
+import shutil
+import subprocess
+import threading
+import time
+from pathlib import Path
+
+from .machines import BRIDGE_ADDRESS, Clock
+from .model import OMITTED_SECRET, PEOPLE, History, person_name
+
+SETTINGS = f"""
+listen_addresses = '{BRIDGE_ADDRESS}'
+unix_socket_directories = ''
+min_wal_size = 2MB
+shared_buffers = 16MB
+dynamic_shared_memory_type = mmap
+fsync = off
+autovacuum = off
+"""
+PRIMARY_SETTINGS = "wal_level = logical\nmax_slot_wal_keep_size = 256MB\n"
+# The checks restore into a server of their own, which the agent does not follow.
+SCRATCH_SETTINGS = "wal_level = minimal\nmax_wal_senders = 0\nfull_page_writes = off\n"
+PRIMARY_PORT, SCRATCH_PORT = 5432, 5433
+# The logins of the manual: a read-only one for backups, and one for restores and standbys.
+ROLES = """
+create role app login;
+create role backup login replication in role pg_read_all_data;
+create role restore login createdb replication in role app, pg_read_all_data;
+"""
+FILL_ASSETS = "insert into asset select n, 'asset-' || n from generate_series(1, 150) n on conflict do nothing"
+TABLES = f"""
+create table ci (id int primary key, name text, version int, written float8);
+insert into ci select n, 'host-' || n, 0, 0 from generate_series(1, 20) n;
+create table asset (id int primary key, name text);
+{FILL_ASSETS};
+create table device (id int primary key, community text);
+insert into device values (1, '{OMITTED_SECRET}');
+create table person (id int primary key, name text);
+insert into person values {", ".join(f"({n}, '{person_name(n)}')" for n in PEOPLE)};
+"""
+PROFILE = """name = "walk"
+product = "Walk"
+[classes.person]
+personal = ["name"]
+[[records]]
+classes = ["device"]
+omit = ["community"]
+"""
+DIGEST = "select md5(string_agg(ci::text, ',' order by id)) from ci;"
+COMMIT_INTERVAL = 1.0
+
+
+def url(login: str, database: str, port: int = PRIMARY_PORT) -> str:
+    return f"postgres://{login}@{BRIDGE_ADDRESS}:{port}/{database}"
+
+
+class Server:
+    def __init__(self, programs: Path, directory: Path, clock: Clock, port: int) -> None:
+        self.programs, self.clock, self.port = programs, clock, port
+        self.data, self.log = directory / f"postgresql-{port}", directory / f"postgresql-{port}.log"
+        self.tool("initdb", "-D", str(self.data), "-U", "postgres", "-NA", "trust", "-E", "UTF8", "--wal-segsize=1")
+        with (self.data / "postgresql.conf").open("a") as file:
+            file.write(SETTINGS + (PRIMARY_SETTINGS if port == PRIMARY_PORT else SCRATCH_SETTINGS))
+        (self.data / "pg_hba.conf").write_text("host all all all trust\nhost replication all all trust\n")
+        self.start()
+        self.sql("postgres", ROLES)
+
+    def tool(self, name: str, *arguments: str, text: str = "") -> str:
+        environment = self.clock.environment | {"PGHOST": BRIDGE_ADDRESS, "PGPORT": str(self.port), "LC_ALL": "C"}
+        command = [str(self.programs / name), *arguments]
+        ran = subprocess.run(command, input=text, env=environment, capture_output=True, text=True, check=False)
+        if ran.returncode:
+            raise RuntimeError(f"{' '.join(command)} failed: {text}\n{ran.stderr}")
+        return ran.stdout.strip()
+
+    def sql(self, database: str, text: str, login: str = "postgres") -> str:
+        return self.tool("psql", "-XqAt", "-v", "ON_ERROR_STOP=1", "-U", login, "-d", database, text=text)
+
+    def start(self) -> None:
+        self.tool("pg_ctl", "-D", str(self.data), "-l", str(self.log), "-w", "start")
+
+    def stop(self, mode: str = "fast") -> None:
+        self.tool("pg_ctl", "-D", str(self.data), "-m", mode, "-w", "stop")
+
+    def create(self, database: str) -> None:
+        self.sql("postgres", f"create database {database} owner app")
+        self.sql(database, TABLES, "app")
+
+    def drop(self, database: str) -> None:
+        self.sql("postgres", f"drop database if exists {database} with (force)")
+
+    def take_image(self, image: Path) -> None:
+        self.stop()
+        shutil.rmtree(image, ignore_errors=True)
+        shutil.copytree(self.data, image)
+        self.start()
+
+    def put_back(self, image: Path) -> None:
+        self.stop("immediate")
+        shutil.rmtree(self.data)
+        shutil.copytree(image, self.data)
+        self.start()
+
+    def switch_over(self) -> None:
+        """Promotes a replica, which takes the primary's address."""
+        replica = self.data.with_name("replica")
+        self.tool("pg_basebackup", "-U", "postgres", "-D", str(replica), "--checkpoint=fast", "--no-sync")
+        self.stop()
+        shutil.rmtree(self.data)
+        replica.rename(self.data)
+        (self.data / "standby.signal").touch()
+        self.start()
+        self.tool("pg_ctl", "-D", str(self.data), "-w", "promote")
+
+
+class Application:
+    """Commits to the busy source every second, and records the digest of each state.
+
+    Whoever holds `lock` has stopped the application.
+    """
+
+    def __init__(self, server: Server, histories: dict[str, History], databases: dict[str, str]) -> None:
+        self.server, self.histories, self.databases = server, histories, databases
+        self.lock = threading.RLock()
+        self.commits = 0
+        for source in histories:
+            self.commit(source, "")
+        self.thread = threading.Thread(target=self.keep_writing, daemon=True)
+        self.thread.start()
+
+    def commit(self, source: str, statements: str, since: float | None = None) -> None:
+        """Runs one transaction. With `since`, the database was replaced at some time after that."""
+        with self.lock:
+            start = self.server.clock.now() if since is None else since
+            digest = self.server.sql(self.databases[source], f"begin; {statements}; {DIGEST} commit;", "app")
+            self.histories[source].record(start, self.server.clock.now(), digest)
+
+    def edit(self, source: str) -> None:
+        with self.lock:
+            self.commits += 1
+            number, now = self.commits, self.server.clock.now()
+            statements = f"update ci set version = {number}, written = {now} where id = 1;"
+            statements += f"delete from ci where id > 100; insert into ci values ({100 + number}, 'new', 0, {now})"
+            self.commit(source, statements)
+
+    def keep_writing(self) -> None:
+        while True:
+            time.sleep(COMMIT_INTERVAL)
+            self.edit("busy")

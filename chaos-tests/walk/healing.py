@@ -1,0 +1,99 @@
+"""Ends every mishap, and requires that the cluster heals: by itself, or by doing what `status` says."""
+
+import re
+import time
+from typing import Any
+
+from . import runbooks
+from .checks import ask, check_expiry, data_files, is_reported_clear
+from .cluster import Host, RefusedError
+from .model import SOURCES, ViolationError
+from .world import World
+
+HEALING_SECONDS = 300
+# How long a finding may heal by itself before the operator acts, and how long an action may take to work.
+REMEDY_SECONDS = 12
+# These findings report a past event, and end after a day.
+REPORTS = ("commits_lost",)
+# The commands in a finding's next step that change something. The others only show details.
+REMEDY = re.compile(r"strongroom ((?:forget|accept|backup|failover discard|schedule run) [^`.,;:()]*)")
+
+
+def afflict(world: World, host: Host) -> Host:
+    """Makes a host the only one with mishaps."""
+    if world.victim not in (None, host):
+        heal(world)
+    world.victim = host
+    return host
+
+
+def heal(world: World) -> None:
+    cluster, victim = world.cluster, world.victim
+    cluster.note("# every mishap ends, and the cluster heals")
+    for host in cluster.hosts:
+        cluster.bring_back(host)
+    try:
+        if victim is not None and world.has("inactive depot"):
+            cluster.persist(f"depot activate {victim.name} --yes")
+        if world.has("paused"):
+            for source in SOURCES:
+                cluster.persist(f"schedule resume {source}")
+        if victim is not None and world.has("damage"):
+            # Otherwise the depot reads its files within 30 days of running time.
+            cluster.local(victim, f"depot scrub {victim.name}")
+        await_health(world)
+    except RefusedError as refusal:
+        raise ViolationError("remedy", str(refusal)) from None
+    world.victim = None
+    world.end("outage", "inactive depot", "paused", "damage", "image")
+    check_expiry(world)
+
+
+def unhealthy(world: World, status: Any) -> list[Any]:
+    """The findings, and what else must be true before the next host may fail."""
+    problems = [it for it in status["findings"] if it["kind"] not in REPORTS]
+    texts = [f"{it['name']} is {it['part']}" for it in status["members"] if it["part"] != "voter"]
+    texts += [
+        f"depot {it['name']} is not ready" for it in status["depots"] if it["liveness"] != "up" or it["verifying"]
+    ]
+    for source in status["sources"]:
+        if (journal := source.get("journal")) and journal["state"] != "following":
+            texts.append(f"the journal of {source['name']} is {journal['state']}: {journal['reason']}")
+    if not problems and not texts:
+        for source in SOURCES:
+            snapshots = ask(world, f"snapshots {source}")
+            texts += [f"snapshot {it['sequence']} of {source} lacks copies" for it in snapshots if not it["protected"]]
+        for host in (it for it in world.cluster.hosts if it.country == world.model.forbidden):
+            if not is_reported_clear(world) or any(it.is_file() for it in data_files(host)):
+                texts.append(f"the forbidden host {host.name} has data")
+    return problems + [{"kind": "unreported", "about": "", "message": it, "next": ""} for it in texts]
+
+
+def await_health(world: World) -> None:
+    start = time.monotonic()
+    due: dict[tuple[str, str], float] = {}
+    while problems := unhealthy(world, ask(world, "status")):
+        now = time.monotonic()
+        if now - start > HEALING_SECONDS:
+            lines = [f"{it['kind']}: {it['about']}: {it['message']} ({it['next']})" for it in problems]
+            raise ViolationError("healing", "\n".join([f"after {HEALING_SECONDS} s:", *lines]))
+        for finding in problems:
+            key = (finding["kind"], finding["about"])
+            if now >= due.setdefault(key, now + (0 if "forget" in finding["next"] else REMEDY_SECONDS)):
+                act(world, finding)
+                due[key] = time.monotonic() + 3 * REMEDY_SECONDS
+        time.sleep(2)
+
+
+def act(world: World, finding: Any) -> None:
+    """Follows a finding's next step. None that gives up a snapshot is followed: the walk never loses every copy."""
+    cluster, name, text = world.cluster, finding["about"].split(" ")[-1], finding["message"] + finding["next"]
+    host = next((it for it in cluster.hosts if it.name == name), None)
+    if host is not None and "Replace a member" in text and host is world.victim:
+        runbooks.replace_member(world, host)
+    elif "readopt" in text:
+        runbooks.readopt(world, name)
+    elif (command := REMEDY.search(finding["next"])) and "--damaged" not in command[1]:
+        line = command[1].strip()
+        options = "" if line.startswith(("backup", "schedule")) else " --yes"
+        cluster.attempt(line + options, world.standby if line.startswith("failover") else None)

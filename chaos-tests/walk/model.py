@@ -1,0 +1,96 @@
+"""What the walk knows by itself: each state of the databases, and the restrictions that the operator ordered."""
+
+from dataclasses import dataclass, field
+
+SOURCES = ("busy", "idle")
+PEOPLE = range(1, 41)
+OMITTED_SECRET = "never-store-this"
+DAY = 86_400
+WINDOW_DAYS = 2
+# The error of the hosts' corrected times that the walk accepts, in seconds.
+TIME_ERROR = 0.4
+# A host takes a step of its clock for an error, until it has compared that clock with the members' again.
+STEP_DOUBT_SECONDS = 90
+
+
+def person_name(number: int) -> str:
+    return f"Quillfeather-{number:02}"
+
+
+class ViolationError(Exception):
+    """The product broke a promise. Shrinking keeps only the walks that break the same rule."""
+
+    def __init__(self, rule: str, message: str) -> None:
+        super().__init__(f"{rule}: {message}")
+        self.rule = rule
+
+
+@dataclass(frozen=True)
+class State:
+    """A database's content, which was committed between `start` and `end`."""
+
+    start: float
+    end: float
+    digest: str
+
+
+@dataclass
+class History:
+    states: list[State] = field(default_factory=list)
+
+    def record(self, start: float, end: float, digest: str) -> None:
+        self.states.append(State(start, end, digest))
+
+    def between(self, first: float, last: float = float("inf")) -> set[str]:
+        """The digests that the database may have had at some time in a period."""
+        states = list(self.states)
+        replaced = [state.end for state in states[1:]] + [float("inf")]
+        return {
+            state.digest
+            for state, until in zip(states, replaced, strict=True)
+            if state.start <= last + TIME_ERROR and until >= first - TIME_ERROR
+        }
+
+    def describe(self, digest: str, wanted: float) -> str:
+        times = [state.end for state in self.states if state.digest == digest]
+        return f"the state of {times[-1] - wanted:+.1f} s" if times else "a state that never existed"
+
+
+@dataclass
+class Erasure:
+    person: int
+    # When the person was deleted in the source.
+    deleted: float
+    # The date by which `erasure ls` has promised that the last copy is gone.
+    promised: float | None = None
+
+
+@dataclass
+class Model:
+    histories: dict[str, History] = field(default_factory=lambda: {source: History() for source in SOURCES})
+    # For each source, the newest time that `status` has called recoverable.
+    recoverable: dict[str, float] = field(default_factory=dict)
+    # The same for all members of the set at once.
+    set_point: float | None = None
+    forbidden: str | None = None
+    # Whether `placement` has reported that nothing is left there.
+    is_cleared: bool = False
+    # Each revoked key's file, with the time since which no finding has called its revocation pending.
+    revoked: dict[str, float | None] = field(default_factory=dict)
+    erasures: list[Erasure] = field(default_factory=list)
+    # The id of each hold, with its snapshot.
+    holds: dict[str, str] = field(default_factory=dict)
+    # The wall clock before and after each of its steps.
+    clock_steps: list[tuple[float, float]] = field(default_factory=list)
+    daily: int = 30
+    # The days that had a complete, protected snapshot of the set.
+    set_days: set[int] = field(default_factory=set)
+
+    def is_dated(self, time: float) -> bool:
+        """Whether the hosts and the model agree on what happened at a time."""
+        return not any(before - 1 <= time <= after + STEP_DOUBT_SECONDS for before, after in self.clock_steps)
+
+    def loosen_dates(self) -> None:
+        """The operator has ordered something that may keep data longer."""
+        for erasure in self.erasures:
+            erasure.promised = None

@@ -1,0 +1,49 @@
+"""Tests the parts of the walk that need no cluster."""
+
+import unittest
+from random import Random
+
+from . import pairs
+from .checks import is_promised
+from .cluster import format_time
+from .model import History
+from .shrinking import shrink
+from .walker import KINDS
+
+
+class Logic(unittest.TestCase):
+    def test_a_time_has_the_state_that_was_current_or_was_being_committed(self):
+        history = History()
+        for start, digest in [(0, "a"), (10, "b"), (20, "c")]:
+            history.record(start, start + 1, digest)
+        self.assertEqual(history.between(5, 5), {"a"})
+        self.assertEqual(history.between(10.5, 10.5), {"a", "b"})
+        self.assertEqual(history.between(15), {"b", "c"})
+
+    def test_only_the_window_outside_its_gaps_is_promised(self):
+        gaps = [{"from": format_time(20), "until": format_time(30)}]
+        journal = {"recoverable_from": format_time(10), "recoverable_until": format_time(40), "gaps": gaps}
+
+        def promised(has_more_gaps):
+            return [it for it in (5, 15, 25, 35, 45) if is_promised(journal | {"has_more_gaps": has_more_gaps}, it)]
+
+        self.assertEqual((promised(False), promised(True)), ([15, 35], [35]))
+
+    def test_shrinking_keeps_only_the_steps_that_matter(self):
+        def first_failing(candidates):
+            return next((it[: it.index("17") + 1] for it in candidates if {"3", "11", "17"} <= set(it)), None)
+
+        self.assertEqual(shrink([str(it) for it in range(40)], first_failing), ["3", "11", "17"])
+
+    def test_preferring_new_pairs_covers_more_than_chance(self):
+        def covered(choose):
+            done, met, dice = [], set(), Random(1)
+            for _ in range(1500):
+                earlier = pairs.partners(done, [])
+                done.append(choose(earlier, met, dice))
+                met |= {(it, done[-1]) for it in earlier}
+            return pairs.coverage(KINDS, met)[0]
+
+        preferred = covered(lambda *state: pairs.choose(list(KINDS), *state))
+        self.assertGreater(preferred, 1.2 * covered(lambda _, __, dice: dice.choice(list(KINDS))))
+        self.assertGreaterEqual(len(KINDS), 40)
