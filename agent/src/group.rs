@@ -70,6 +70,12 @@ impl GroupError {
     pub fn is_refusal(&self, word: &str) -> bool {
         matches!(self, Self::Unanswered(Unanswered::Refused(failure)) if failure.code == word)
     }
+
+    /// Whether the coordinator refused a commit because the source has snapshots that this agent does not know. The
+    /// code `chain-broken` alone does not tell, because a recovered coordinator uses it too while it catches up.
+    pub(crate) fn needs_readoption(&self) -> bool {
+        matches!(self, Self::Unanswered(Unanswered::Refused(failure)) if failure.remedy.contains("source readopt"))
+    }
 }
 
 /// A source's backup policy, and whether its runs may start.

@@ -140,6 +140,7 @@ enum UploadError {
 impl UploadError {
     fn code(&self) -> Code {
         match self {
+            Self::Group(error) if error.needs_readoption() => Code::LedgerBehind,
             Self::Group(error) | Self::NotAssigned(error) => error.code(),
             Self::Spool(error) => error.code(),
             Self::Residency(error) => error.code(),

@@ -172,7 +172,7 @@ class Cluster:
 
     def query(self, line: str) -> Any:
         result = self.attempt(f"{line} --json", is_check=True)
-        if result.code not in DONE and not (line == "status" and '"findings"' in result.out):
+        if result.code not in DONE and not (line.startswith("status") and '"findings"' in result.out):
             raise RefusedError(str(result))
         return result.json()
 

@@ -72,7 +72,7 @@ def unhealthy(world: World, status: Any) -> list[Any]:
 def await_health(world: World) -> None:
     start = time.monotonic()
     due: dict[tuple[str, str], float] = {}
-    while problems := unhealthy(world, ask(world, "status")):
+    while problems := unhealthy(world, ask(world, f"status {world.key}")):
         now = time.monotonic()
         if now - start > HEALING_SECONDS:
             lines = [f"{it['kind']}: {it['about']}: {it['message']} ({it['next']})" for it in problems]

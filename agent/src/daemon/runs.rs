@@ -41,8 +41,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// [`SLOW_LINK_FACTOR`] times as long, because one pack may take long on a slow link.
 const COMMIT_TIMEOUT: Duration = Duration::from_mins(3);
 const SLOW_LINK_FACTOR: u32 = 10;
-/// How long a run waits after the source's policy has caused an upload to be refused, in case another depot accepts the
-/// snapshot.
+/// How long a run waits after an upload was refused because of the source's policy or chain, in case the next attempt
+/// succeeds.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(15);
 const QUOTA_ADVICE: &str = "Raise the quota with `strongroom schedule set SOURCE --quota SIZE`, or forget snapshots. \
                             The snapshot waits in the agent's spool.";
@@ -339,8 +339,8 @@ async fn is_committed(standing: &mut watch::Receiver<UploadStatus>, sequence: u6
             if committed.min(kept) >= sequence {
                 return true;
             }
-            let by_policy = matches!(trouble, Some((Code::ResidencyRefused, _))) || status.is_over_quota();
-            (Some((committed, kept, packs_kept)), trouble.is_some(), by_policy)
+            let is_refused = matches!(trouble, Some((Code::ResidencyRefused | Code::LedgerBehind, _)));
+            (Some((committed, kept, packs_kept)), trouble.is_some(), is_refused || status.is_over_quota())
         };
         // A repeated error is not progress, and does not reset the timeout.
         if moved > reached || is_refused != was_refused {

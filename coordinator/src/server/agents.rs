@@ -188,7 +188,10 @@ impl AgentService {
         }
         let command = commit::command(&asked, &signed)?;
         let (upload, snapshot) = (command.upload, command.snapshot);
-        let done = done(ask(&self.engine, in_session(command.into(), peer, within)?).await?);
+        let done = match ask(&self.engine, in_session(command.into(), peer, within)?).await {
+            Ok(answer) => done(answer),
+            Err(failure) => return Err(commit::explain_fork(&self.engine, signed.head(), failure).await),
+        };
         tracing::info!(%upload, %source, %snapshot, is_protected = done.is_protected, "a snapshot is committed");
         Ok((
             done,

@@ -15,12 +15,13 @@ use strongroom_proto::common::v1::Failure;
 use crate::server::engine::Engine;
 use crate::server::failure::rejected;
 use crate::server::incidents::DetectedIncident;
+use crate::server::remedy::remedy;
 use crate::server::requests::{fixed, look};
 use crate::state::base::bytes::PublicKey;
 use crate::state::catalog::snapshots::{CommitSnapshot, CommittingUpload};
 use crate::state::registry::sources::SourceRow;
 use crate::state::request::REQUEST_BYTES_MAX;
-use crate::state::retention;
+use crate::state::{query, retention};
 
 /// The maximum size of a signed manifest head. The Raft log entry that commits a head is about as large as the head, so
 /// the size limit for entries applies.
@@ -93,4 +94,21 @@ pub(super) async fn refuse_pruned(engine: &Engine, head: &ManifestHead) -> Resul
         ));
     }
     Ok(())
+}
+
+/// Explains a `chain-broken` refusal if the agent is behind the catalog, for example because its host was restored from
+/// an image. An agent that is ahead only has to wait until the depots have registered the snapshots in between.
+pub(super) async fn explain_fork(engine: &Engine, head: &ManifestHead, failure: Failure) -> Failure {
+    if failure.code != "chain-broken" {
+        return failure;
+    }
+    let source = head.source;
+    match look(engine, move |rows| query::head(rows, &source).map(Ok)).await {
+        Ok(Some(newest)) if head.sequence <= newest.sequence.saturating_add(1) => Failure {
+            message: "the source has snapshots that are unknown to this agent".to_owned(),
+            remedy: remedy("chain-pruned").to_owned(),
+            ..failure
+        },
+        _ => failure,
+    }
 }
