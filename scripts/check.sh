@@ -13,6 +13,7 @@
 #   mutants      the simulation must find every seeded defect
 #   seeds        5,000 seeds of the regional simulation, and 300 of the others; the gate tries 10
 #   unattended   years of stepped wall clock on real processes: absences, expiring certificates, damage, full volumes
+#   walk         5,000 random steps of operators and mishaps on real three-host clusters; the gate takes a few
 #   upgrade      three-site clusters of earlier releases, built from git, are upgraded one host at a time
 #   docs         the documentation of the crates builds without a warning
 #   slow         all other tests that are marked as slow
@@ -46,7 +47,7 @@ set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
-readonly FULL_PARTS=(sweeps kills mutants seeds unattended upgrade docs slow postgresql mysql topology opensearch samba packages ansible kubernetes image fips airflow pipelines applications fuzz)
+readonly FULL_PARTS=(sweeps kills mutants seeds unattended walk upgrade docs slow postgresql mysql topology opensearch samba packages ansible kubernetes image fips airflow pipelines applications fuzz)
 readonly USAGE="usage: scripts/check.sh [--no-install] [--rotate=SECONDS | --full [--again] [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
 
 # Filters of nextest for the parts that have a name of their own.
@@ -62,6 +63,9 @@ readonly SLOW="not (default() | $KILLS | $MUTANTS | $SIMULATIONS | $UNATTENDED |
 readonly SLOW_SHARDS=16 SHARD_SECONDS_MIN=90
 # The exit code of a check for which the rotation had no time.
 readonly OUT_OF_TIME=75
+
+# Steps that have found faults which no other test covers.
+readonly GATE_WALK='take-images:1 backup:1 restart:1 put-back-agent:1 clone-agent:1 fail-over:1'
 
 readonly UPGRADED_RELEASES=(6ac7e277 fd952a69)
 
@@ -175,6 +179,8 @@ part_gate() {
     check "doc tests" cargo test --workspace --locked --quiet -- '(line'
     check "Rust API of the releases" python3 -B -m scripts.rust_api check
     check "tests" cargo nextest run --workspace --locked
+    check "logic of the walk" env PYTHONPATH=chaos-tests python3 -B -m unittest --quiet walk.test_logic
+    check "short walks" walk debug --no-shrink --seeds 1 --steps 10 --replay "$GATE_WALK"
     check "alerts and dashboard" deploy/observability/test.sh
     check "licences, bans and sources" cargo deny --locked check --hide-inclusion-graph licenses bans sources
     check_advisories
@@ -209,6 +215,12 @@ part_seeds() {
 part_unattended() {
     build_tests
     check "unattended operation" run_tests "$UNATTENDED"
+}
+
+part_walk() {
+    finish_installing
+    run_step "release build" cargo build --release --locked || return
+    check "long walks" walk release --seeds 1-60 --steps 100 --jobs $(($(nproc) * 2))
 }
 
 # Builds a release's program without its optimisation settings, which would take much longer.
@@ -467,6 +479,15 @@ run_tests() {
 run_simulations() {
     cargo nextest run --workspace --locked --config .config/simulation.toml --test integration --ignore-default-filter \
         --filterset "package(strongroom-chaos-tests) & ($1)"
+}
+
+# Takes the profile of the program, and the options of the walk.
+walk() {
+    if ! unshare --map-root-user --net true 2>/dev/null; then
+        echo "random walk: this host allows no user namespaces" >>"$STRONGROOM_NOT_RUN_FILE"
+        return
+    fi
+    PYTHONPATH=chaos-tests python3 -B -m walk --program "${CARGO_TARGET_DIR:-target}/$1/strongroom" "${@:2}"
 }
 
 # Every supported major version but the gate's.

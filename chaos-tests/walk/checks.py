@@ -23,6 +23,8 @@ def check_all(world: World, dice: Random) -> None:
     snapshots = {source: ask(world, f"snapshots {source}") for source in SOURCES}
     journals = {it["name"]: it.get("journal") for it in status["sources"]}
     note_promises(world, journals)
+    for snapshot in (it["snapshot"] for each in snapshots.values() for it in each):
+        world.model.listed.setdefault(snapshot, world.clock.now())
     check_newest_points(world, dice)
     source = dice.choice(["busy", "busy", "idle"])
     if dice.random() < 0.5 or not check_earlier_point(world, source, journals[source], dice):
@@ -36,7 +38,7 @@ def require_running(world: World) -> None:
     for host in world.cluster.hosts:
         if host.process is not None and host.process.poll() is not None:
             log = (world.directory / f"{host.name}.log").read_text()[-600:]
-            raise ViolationError("exit", f"`up` in {host.name} has ended by itself: {log}")
+            raise ViolationError("exit", f"`up` in {host.name} has ended with {host.process.returncode}: {log}")
 
 
 def ask(world: World, line: str) -> Any:
@@ -85,7 +87,8 @@ def restore(world: World, line: str, sources: tuple[str, ...]) -> Result:
         for source in sources:
             world.scratch.drop(f"restored_{source}")
         results.append(world.cluster.attempt(f"restore {line} {world.key} --yes", is_check=True))
-        return results[-1].code == 0
+        # After a step of the clock, even a depot that is running is out of reach until it has renewed its certificate.
+        return results[-1].code == 0 and (world.has("outage") or " was not read" not in results[-1].err)
 
     if not holds_within(OUTAGE_SECONDS, is_restored):
         raise ViolationError("restore", str(results[-1]))
@@ -138,7 +141,9 @@ def check_earlier_point(world: World, source: str, journal: Any, dice: Random) -
 
 def check_snapshot(world: World, source: str, snapshots: list[Any], dice: Random) -> None:
     protected = [it for it in snapshots if it["protected"] and it["complete"]]
-    protected = [it for it in protected if world.model.is_dated(parse_time(it["started"]))]
+    model = world.model
+    protected = [it for it in protected if model.is_dated(parse_time(it["started"]))]
+    protected = [it for it in protected if model.is_dated(model.listed[it["snapshot"]])]
     if protected:
         snapshot = Random(dice.random()).choice(protected)
         # Its view opens once the other member of the set is ready.

@@ -11,7 +11,6 @@ from random import Random
 from . import runbooks
 from .checks import ask, keyring_copy, read_as_thief
 from .cluster import Host, RefusedError, required
-from .database import SCRATCH_PORT, url
 from .healing import afflict, heal
 from .model import PEOPLE, SOURCES, WINDOW_DAYS, Erasure
 from .steps import step
@@ -52,8 +51,7 @@ def verify(world: World, dice: Random) -> None:
 
 @step()
 def drill(world: World, dice: Random) -> None:
-    world.scratch.drop("drill")
-    world.cluster.run(f"drill run {dice.choice(SOURCES)} --to {url('restore', 'drill', SCRATCH_PORT)} {world.key}")
+    runbooks.drill(world, dice.choice(SOURCES))
 
 
 @step()
@@ -225,10 +223,7 @@ def replace_member(world: World, dice: Random) -> None:
 
 @step()
 def back_up_state(world: World, _: Random) -> None:
-    world.saved.discard("state")
-    (world.directory / "cluster.state").unlink(missing_ok=True)
-    world.cluster.run("coordinator backup --output cluster.state")
-    world.saved.add("state")
+    runbooks.back_up_state(world)
 
 
 @step(lambda world: "state" in world.saved)

@@ -102,6 +102,13 @@ class Server:
         shutil.copytree(image, self.data)
         self.start()
 
+    def position(self) -> str:
+        return self.sql("postgres", "select pg_current_wal_lsn()")
+
+    def write_log_beyond(self, position: str) -> None:
+        switch = "perform pg_logical_emit_message(false, 'walk', ''); perform pg_switch_wal()"
+        self.sql("postgres", f"do $$ begin while pg_current_wal_lsn() <= '{position}' loop {switch}; end loop; end $$")
+
     def switch_over(self) -> None:
         """Promotes a replica, which takes the primary's address."""
         replica = self.data.with_name("replica")

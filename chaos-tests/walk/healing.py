@@ -2,6 +2,8 @@
 
 import re
 import time
+from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from . import runbooks
@@ -13,8 +15,8 @@ from .world import World
 HEALING_SECONDS = 300
 # How long a finding may heal by itself before the operator acts, and how long an action may take to work.
 REMEDY_SECONDS = 12
-# These findings report a past event, and end after a day.
-REPORTS = ("commits_lost",)
+# These findings report a past event, and end after an hour or a day of running time.
+REPORTS = ("commits_lost", "depot_flapping")
 # The commands in a finding's next step that change something. The others only show details.
 REMEDY = re.compile(r"strongroom ((?:forget|accept|backup|failover discard|schedule run) [^`.,;:()]*)")
 
@@ -41,12 +43,31 @@ def heal(world: World) -> None:
         if victim is not None and world.has("damage"):
             # Otherwise the depot reads its files within 30 days of running time.
             cluster.local(victim, f"depot scrub {victim.name}")
+        if victim is world.agent and world.has("image"):
+            # Only a backup shows whether the agent lacks snapshots, and the next one may be an hour away.
+            for source in SOURCES:
+                cluster.attempt(f"backup {source} --timeout 40s")
         await_health(world)
     except RefusedError as refusal:
         raise ViolationError("remedy", str(refusal)) from None
     world.victim = None
+    world.corrupted.clear()
     world.end("outage", "inactive depot", "paused", "damage", "image")
     check_expiry(world)
+    if "state" not in world.saved:
+        runbooks.back_up_state(world)
+
+
+def lacks_repair(world: World, file: Path, corrupted: bytes) -> bool:
+    """Whether a file is still corrupt, although it is needed: it is no surplus copy, and no snapshot has absorbed it."""
+    hosts, source = world.cluster.hosts, file.parent.name
+    manifests = [it.stem for host in hosts for it in host.stored(f"manifests/{source}/*.manifest")]
+    if file.suffix == ".segment" and not file.name.startswith(max(manifests, default="")):
+        return False
+    with suppress(FileNotFoundError):
+        copies = [it for host in hosts for it in host.stored("/".join(file.parts[-3:])) if it != file]
+        return file.read_bytes() == corrupted and len(copies) == 1
+    return False
 
 
 def unhealthy(world: World, status: Any) -> list[Any]:
@@ -59,6 +80,7 @@ def unhealthy(world: World, status: Any) -> list[Any]:
     for source in status["sources"]:
         if (journal := source.get("journal")) and journal["state"] != "following":
             texts.append(f"the journal of {source['name']} is {journal['state']}: {journal['reason']}")
+    texts += [f"{file} is still corrupt" for file, it in world.corrupted.items() if lacks_repair(world, file, it)]
     if not problems and not texts:
         for source in SOURCES:
             snapshots = ask(world, f"snapshots {source}")
@@ -81,6 +103,8 @@ def await_health(world: World) -> None:
             key = (finding["kind"], finding["about"])
             if now >= due.setdefault(key, now + (0 if "forget" in finding["next"] else REMEDY_SECONDS)):
                 act(world, finding)
+                # Other findings may have had the same cause.
+                due = {other: max(it, time.monotonic() + 4) for other, it in due.items()}
                 due[key] = time.monotonic() + 3 * REMEDY_SECONDS
         time.sleep(2)
 
@@ -91,9 +115,14 @@ def act(world: World, finding: Any) -> None:
     host = next((it for it in cluster.hosts if it.name == name), None)
     if host is not None and "Replace a member" in text and host is world.victim:
         runbooks.replace_member(world, host)
+    elif finding["kind"] == "drill_failed":
+        with suppress(RefusedError):
+            runbooks.drill(world, name)
     elif "readopt" in text:
         runbooks.readopt(world, name)
     elif (command := REMEDY.search(finding["next"])) and "--damaged" not in command[1]:
         line = command[1].strip()
-        options = "" if line.startswith(("backup", "schedule")) else " --yes"
-        cluster.attempt(line + options, world.standby if line.startswith("failover") else None)
+        if line.startswith("failover"):
+            cluster.attempt(f"{line} {world.at_standby} --yes", world.standby)
+        else:
+            cluster.attempt(line if line.startswith(("backup", "schedule")) else f"{line} --yes")

@@ -11,7 +11,7 @@ from .cluster import Host, RefusedError, holds_within
 from .database import FILL_ASSETS, url
 from .healing import afflict, heal
 from .machines import Machine
-from .model import DAY, SOURCES, ViolationError
+from .model import DAY, SOURCES, WINDOW_DAYS, ViolationError
 from .runbooks import member_data
 from .steps import step
 from .world import World
@@ -126,6 +126,7 @@ def corrupt(world: World, file: Path, at: float) -> None:
     content[start : start + 32] = bytes(it ^ 255 for it in content[start : start + 32])
     file.chmod(0o600)
     file.write_bytes(content)
+    world.corrupted[file] = bytes(content)
 
 
 def delete(world: World, path: Path) -> None:
@@ -244,11 +245,14 @@ def put_back_member(world: World, dice: Random) -> None:
 
 
 @step(has_images)
-def put_back_database(world: World, _: Random) -> None:
+def put_back_database(world: World, dice: Random) -> None:
     world.cluster.note("# the database's disk is put back to its copy")
     with world.application.lock:
-        since = world.clock.now()
+        since, position = world.clock.now(), world.server.position()
         world.server.put_back(world.directory / "images/postgresql")
+        if dice.random() < 0.7:
+            world.cluster.note("# other work takes its log beyond the former position")
+            world.server.write_log_beyond(position)
         world.continue_in_new_database(since)
 
 
@@ -319,8 +323,8 @@ def hours_pass(world: World, _: Random) -> None:
 
 
 @step()
-def day_passes(world: World, _: Random) -> None:
-    advance(world, DAY)
+def days_pass(world: World, dice: Random) -> None:
+    advance(world, dice.choice([1, WINDOW_DAYS + 2]) * DAY)
 
 
 @step()

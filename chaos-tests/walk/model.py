@@ -82,6 +82,8 @@ class Model:
     holds: dict[str, str] = field(default_factory=dict)
     # The wall clock before and after each of its steps.
     clock_steps: list[tuple[float, float]] = field(default_factory=list)
+    # When each snapshot was first listed. The catalog misdates one whose commit meets a step of the clock.
+    listed: dict[str, float] = field(default_factory=dict)
     daily: int = 30
     # The days that had a complete, protected snapshot of the set.
     set_days: set[int] = field(default_factory=set)

@@ -49,9 +49,10 @@ def move(world: World, _: Random) -> None:
     declare_standby(world)
     with world.application.lock:
         since = world.clock.now()
-        world.cluster.run(f"source move busy --replace --plan {world.key}", world.standby)
+        options = f"--replace {world.key} {world.at_standby} --timeout 2m"
+        world.cluster.run(f"source move busy {options} --plan", world.standby)
         for source in SOURCES:
-            world.cluster.insist_on(f"source move {source} --replace --yes {world.key} --timeout 2m", world.standby)
+            world.cluster.insist_on(f"source move {source} {options} --yes", world.standby)
         continue_at(world, world.standby, since, dict.fromkeys(SOURCES, since + 1))
 
 
@@ -65,7 +66,7 @@ def fail_over(world: World, dice: Random) -> None:
             cluster.stop(lost, signal.SIGKILL)
         else:
             cluster.cut_off(lost)
-    line = f"failover run --region {lost.region} --replace {world.key} --timeout 2m"
+    line = f"failover run --region {lost.region} --replace {world.key} {world.at_standby} --timeout 2m"
     cluster.persist(f"{line} --plan", world.standby)
     with world.application.lock:
         since = world.clock.now()

@@ -4,6 +4,7 @@ import shutil
 from pathlib import Path
 
 from .cluster import MEMBER_PORT, Host, RefusedError, holds_within, required
+from .database import SCRATCH_PORT, url
 from .model import SOURCES
 from .world import World
 
@@ -52,6 +53,18 @@ def replace_member(world: World, host: Host) -> None:
     give_new_member(world, host)
 
 
+def drill(world: World, source: str) -> None:
+    world.scratch.drop("drill")
+    world.cluster.run(f"drill run {source} --to {url('restore', 'drill', SCRATCH_PORT)} {world.key}")
+
+
+def back_up_state(world: World) -> None:
+    world.saved.discard("state")
+    (world.directory / "cluster.state").unlink(missing_ok=True)
+    world.cluster.persist("coordinator backup --output cluster.state")
+    world.saved.add("state")
+
+
 def recover_coordinator(world: World) -> None:
     """See "All members are lost" in docs/runbooks/lost-quorum.md."""
     cluster, berlin = world.cluster, world.cluster.berlin
@@ -76,5 +89,5 @@ def readopt(world: World, source: str) -> None:
     """See docs/runbooks/host-put-back.md."""
     world.cluster.stop(world.agent)
     for each in SOURCES if source not in SOURCES else [source]:
-        world.cluster.persist(f"source readopt {each} --agent {world.agent.name} {world.key}", world.agent)
+        world.cluster.persist(f"source readopt {each} --agent {world.agent.name} {world.key} --yes", world.agent)
     world.cluster.start(world.agent)

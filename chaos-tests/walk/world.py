@@ -27,6 +27,8 @@ class World:
         self.conditions: dict[str, str] = {}
         # What earlier steps have saved for later ones: `images` of the directories, and a `state` backup.
         self.saved: set[str] = set()
+        # The files that were corrupted since the cluster was last healthy, with what they contain now.
+        self.corrupted: dict[Path, bytes] = {}
         self.kind = ""
         self.counter = 0
         for source in SOURCES:
@@ -41,6 +43,11 @@ class World:
     @property
     def standby(self) -> Host:
         return self.cluster.paris if self.agent is self.cluster.berlin else self.cluster.berlin
+
+    @property
+    def at_standby(self) -> str:
+        """The first host supplies no agent to a command that names endpoints."""
+        return f"--agent {self.standby.name}"
 
     @property
     def key(self) -> str:
@@ -80,6 +87,15 @@ class World:
             required(cluster.local(self.agent, f"source add {source} {login} --profile walk.toml {POLICY}"))
         cluster.run(f"set add app {' '.join(SOURCES)}")
         self.set_policy(f"--keep daily={self.model.daily},days_min={WINDOW_DAYS}")
+        if not holds_within(120, self.has_settled):
+            raise RefusedError("the new cluster did not settle")
+
+    def has_settled(self) -> bool:
+        """Whether the first host's roles have learned of the other members, and the idle source stores its set's marks."""
+        hosts = self.cluster.hosts
+        journals = {file.parent.name for host in hosts for file in host.stored("journal/*/*.segment")}
+        files = [self.cluster.berlin.role(it) / "members" for it in ("agent", "depot")]
+        return len(journals) == len(SOURCES) and all(it.exists() for it in files)
 
     def has_three_sites(self) -> bool:
         status = self.cluster.query("status")

@@ -295,8 +295,14 @@ impl JobContext {
     }
 
     pub(super) fn drop_slot(&self, source: &RegisteredSource) -> Result<(), Failure> {
-        let what = || format!("the replication slot of {} was not dropped, and still retains WAL", source.name);
+        let what = || slot_remains(source);
         self.transaction_log(source).attempt(what)?.remove(source.facts.id).attempt(what)
+    }
+
+    /// Drops the replication slot of a source that has moved, unless its new agent reads it.
+    pub(super) fn hand_over_slot(&self, source: &RegisteredSource) -> Result<(), Failure> {
+        let what = || slot_remains(source);
+        self.transaction_log(source).attempt(what)?.remove_after_move(source.facts.id).attempt(what)
     }
 
     /// Drops a source's replication slots. If the transaction log is still followed, keeps the slot on the server to
@@ -366,4 +372,8 @@ impl JobContext {
             progress: options.progress,
         })?)
     }
+}
+
+fn slot_remains(source: &RegisteredSource) -> String {
+    format!("the replication slot of {} was not dropped, and still retains WAL", source.name)
 }

@@ -146,6 +146,12 @@ impl TransactionLog for PostgresLog {
         let removed = self.connect_to_each().map(|session| slot::remove(&mut session?, &slot::name(source)));
         removed.collect::<Vec<_>>().into_iter().collect()
     }
+
+    fn remove_after_move(&self, source: SourceId) -> Result<(), SourceError> {
+        let name = slot::name(source);
+        let removed = self.connect_to_each().map(|session| slot::remove_unless_taken(&mut session?, &name));
+        removed.collect::<Vec<_>>().into_iter().collect()
+    }
 }
 
 /// Why reading stops.

@@ -138,6 +138,12 @@ pub trait TransactionLog: Send + Sync {
 
     /// Drops the source's slot, if there is one.
     fn remove(&self, source: SourceId) -> Result<(), SourceError>;
+
+    /// The same for a source that has moved, except on a server where its new agent reads the slot.
+    #[doc(hidden)]
+    fn remove_after_move(&self, source: SourceId) -> Result<(), SourceError> {
+        self.remove(source)
+    }
 }
 
 /// A connection that streams committed transactions in commit order.

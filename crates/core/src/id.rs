@@ -94,10 +94,27 @@ id!(
     16
 );
 id!(
-    /// One snapshot of one source. Random.
+    /// One snapshot of one source. Random, except that the snapshots of a recovery set's capture have the same second half.
     SnapshotId,
     16
 );
+
+impl SnapshotId {
+    /// The id of a member's snapshot in a capture of its recovery set.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn in_capture(self, capture: RunId) -> Self {
+        let (own, shared) = (u128::from_be_bytes(self.0) >> 64 << 64, Self(capture.0).capture_mark());
+        Self((own | shared).to_be_bytes())
+    }
+
+    /// The part that the snapshots of one capture share, by which they can be matched without a key.
+    #[doc(hidden)]
+    pub const fn capture_mark(self) -> u128 {
+        u128::from_be_bytes(self.0) << 64 >> 64
+    }
+}
+
 id!(
     /// One restore into one target. Random.
     RestoreId,

@@ -28,6 +28,7 @@ use strongroom_core::time::WallTime;
 use strongroom_host::{Home, HostError};
 use strongroom_platform::clock::{Clock, pause};
 use strongroom_platform::threads::beside;
+use strongroom_retention::order::{ExtendedOrder, Role};
 use tokio::sync::watch;
 
 use super::repositories::{Repositories, StoredSource};
@@ -80,6 +81,11 @@ fn request(home: &Home) -> Option<u64> {
     home.read_if_there(REQUEST_FILE).ok()??.trim().parse().ok()
 }
 
+/// Whether other depots are responsible for a source. This depot then can't repair its copy, and need not.
+fn is_spare(order: &ExtendedOrder) -> bool {
+    order.role == Role::Surplus || (order.role == Role::Existing && !order.replicas.is_empty())
+}
+
 /// The scrub's status, for metrics and heartbeats.
 #[derive(Clone, Debug)]
 pub(super) struct Progress {
@@ -100,6 +106,8 @@ pub(super) struct Scrubber<'a> {
     damaged: BTreeMap<SourceId, Damage>,
     /// The sources whose damage the coordinator has not recorded.
     unrecorded: BTreeSet<SourceId>,
+    /// The sources for which other depots are responsible.
+    spare: BTreeSet<SourceId>,
     /// Number of directories that failed to open. Each counts as a damaged file.
     unopened: usize,
     /// The slices (groups of files) that were scrubbed incompletely, because a damaged keyring, manifest or directory
@@ -123,6 +131,7 @@ impl<'a> Scrubber<'a> {
             round,
             damaged: BTreeMap::new(),
             unrecorded: BTreeSet::new(),
+            spare: BTreeSet::new(),
             unopened: 0,
             incomplete_slices,
             rescan,
@@ -230,6 +239,9 @@ impl<'a> Scrubber<'a> {
     /// snapshots before the repair begins.
     async fn record(&mut self) {
         self.unrecorded = self.damaged.keys().copied().collect();
+        if let Ok(orders) = self.maintenance.group.extended_orders().await {
+            self.spare = orders.iter().filter(|it| is_spare(&it.order)).map(|it| it.source).collect();
+        }
         for order in self.maintenance.group.checks().await.unwrap_or_default() {
             if let Some(damage) = self.damaged.get(&order.source)
                 && self.maintenance.server.check(&order, damage).await.is_ok()
@@ -242,7 +254,7 @@ impl<'a> Scrubber<'a> {
     fn unrecorded_files(&self) -> usize {
         let files =
             |(source, it): (_, &Damage)| if self.unrecorded.contains(source) { it.files() } else { it.keyring.into() };
-        self.unopened + self.damaged.iter().map(files).sum::<usize>()
+        self.unopened + self.damaged.iter().filter(|(it, _)| !self.spare.contains(it)).map(files).sum::<usize>()
     }
 
     /// Replaces damaged files with intact copies. Sources that are no longer assigned to this depot are not repaired.

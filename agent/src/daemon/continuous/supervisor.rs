@@ -273,7 +273,7 @@ fn maintain(agent: &AgentState, source: SourceId, control: &Control) {
     let (context, has_left) = (agent.context(), agent.policy_cache().contract(source).is_none());
     // A former agent's copy of the journal may have transactions that no depot has. It goes with the rest of its cache.
     let failure = if has_left && matches!(agent.folder().source(source), Ok(Some(_))) {
-        agent.folder().release_only_slots(source, &|it| context.drop_slot(it)).err()
+        agent.folder().release_only_slots(source, &|it| context.hand_over_slot(it)).err()
     } else {
         context.release_unused_slots(source, is_followed && !is_masked).err()
     };

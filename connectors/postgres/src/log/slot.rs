@@ -41,6 +41,11 @@ const STATE: &str = "SELECT confirmed_flush_lsn, active, CASE
             THEN 'the server invalidated the replication slot: check max_slot_wal_keep_size' END
     FROM pg_replication_slots WHERE slot_name = $1";
 
+/// Whether a slot's reader has another login, database or address. This host's own may outlive a broken connection.
+const HAS_OTHER_READER: &str = "SELECT FROM pg_replication_slots JOIN pg_stat_activity ON pid = active_pid
+    WHERE slot_name = $1
+        AND (usename, datname, client_addr) IS DISTINCT FROM (session_user, current_database(), inet_client_addr())";
+
 /// The name of a source's slot. It never needs quoting.
 pub(super) fn name(source: SourceId) -> String {
     format!("strongroom_{source}")
@@ -141,6 +146,12 @@ pub(super) fn remove(session: &mut Session, name: &str) -> Result<(), SourceErro
         attempts += 1;
         pause(SLOT_PAUSE);
     }
+}
+
+/// Drops a slot, unless another agent reads it. A source's slot has the same name for all agents.
+pub(super) fn remove_unless_taken(session: &mut Session, name: &str) -> Result<(), SourceError> {
+    let is_taken = !session.rows(HAS_OTHER_READER, &[(&name, Type::TEXT)])?.is_empty();
+    if is_taken { Ok(()) } else { remove(session, name) }
 }
 
 /// Drops Strongroom's slots of a database that a restore has replaced, and reports those that the login may not drop.

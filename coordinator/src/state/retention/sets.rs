@@ -1,86 +1,71 @@
 //! Finds the snapshots that the members of a recovery set took together, so that retention keeps them together.
 //!
-//! Only the encrypted manifests name a set's snapshot. But its runs wait for each other, so each of them has begun before
-//! any of them commits. That is not true of backups that follow each other.
+//! Only the encrypted manifests name a set's snapshot. But the ids of its members' snapshots end with the same mark.
+
+use std::collections::BTreeSet;
 
 use strongroom_core::id::SourceId;
-use strongroom_core::time::WallTime;
+use strongroom_retention::Sequences;
 use strongroom_retention::state::SourceState;
-use strongroom_retention::{Sequences, elapsed_ms, later};
 
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::catalog::retention::{newest, snapshot_at, tombstones};
 use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::registry::contracts::Contracts;
 
-/// The longest time between the runs of one snapshot of a set. It applies where a commit was late, or its time is unknown.
-const APART_MS_MAX: u64 = 120_000;
-
-/// From the start of a complete snapshot to its commit.
-#[derive(Clone, Copy)]
-struct Run {
-    sequence: u64,
-    taken: WallTime,
-    committed: WallTime,
-}
+/// A snapshot's sequence number and the mark of its capture.
+type Marked = (u64, u128);
 
 /// Adds a source's shares of its recovery set's snapshots to its state. The cost follows the retained snapshots.
 pub(crate) fn with_set_shares(rows: &Rows, state: SourceState) -> Result<SourceState, Unreadable> {
     let Some(set) = state.policy.as_ref().and_then(|it| it.set.as_ref()) else { return Ok(state) };
-    let (mut shares, mut after) = (runs(rows, state.source)?, None);
+    let (mut others, mut after) = (Vec::new(), None);
     loop {
         let page = rows.list::<Contracts>(&[], after.as_ref(), PAGE_ROWS_MAX)?;
         let Some((last, _)) = page.last() else { break };
         after = Some(*last);
         for (member, policy) in page {
             if member != state.source && policy.contract().set.as_ref().is_some_and(|it| it.name == set.name) {
-                let others = runs(rows, member)?;
-                shares.retain(|run| has_partner(*run, &others));
+                others.push(marked(rows, member)?.into_iter().map(|(_, mark)| mark).collect());
             }
         }
     }
-    Ok(state.with_set_shares(&shares.iter().map(|it| it.sequence).collect()))
+    let shares = shares(&marked(rows, state.source)?, &others);
+    Ok(state.with_set_shares(&shares))
 }
 
-/// The runs of a source's retained snapshots, in the order of their times.
-fn runs(rows: &Rows, source: SourceId) -> Result<Vec<Run>, Unreadable> {
+/// A source's retained, complete snapshots, the oldest first.
+fn marked(rows: &Rows, source: SourceId) -> Result<Vec<Marked>, Unreadable> {
     let retained = Sequences::range(1, newest(rows, source)?).without(&tombstones(rows, source)?.forgotten);
-    let mut runs = Vec::new();
+    let mut marked = Vec::new();
     for sequence in retained.numbers() {
-        if let Some((_, row)) = snapshot_at(rows, source, sequence)?.filter(|(_, row)| row.facts.is_complete) {
-            let taken = super::taken(rows, &row)?;
-            // The commit time of a snapshot that was recovered from a depot is lost.
-            let committed = if row.epoch == 0 { later(taken, APART_MS_MAX) } else { row.committed_wall };
-            runs.push(Run { sequence, taken, committed });
+        let complete = snapshot_at(rows, source, sequence)?.filter(|(_, row)| row.facts.is_complete);
+        marked.extend(complete.map(|(id, _)| (sequence, id.capture_mark())));
+    }
+    Ok(marked)
+}
+
+/// The snapshots for which the other members have one too. A member is needed from the first capture that it took part in.
+fn shares(own: &[Marked], others: &[BTreeSet<u128>]) -> Sequences {
+    let (mut joined, mut shares) = (BTreeSet::new(), Vec::new());
+    for (sequence, mark) in own {
+        let present: BTreeSet<usize> = (0..).zip(others).filter(|(_, it)| it.contains(mark)).map(|it| it.0).collect();
+        joined.extend(present.iter().copied());
+        if !present.is_empty() && present == joined {
+            shares.push(*sequence);
         }
     }
-    runs.sort_by_key(|it| it.taken);
-    Ok(runs)
-}
-
-/// Whether another member's run overlapped this one. A member that has joined the set since is not needed.
-fn has_partner(run: Run, others: &[Run]) -> bool {
-    let until = run.committed.min(later(run.taken, APART_MS_MAX));
-    let earlier = others.split_at(others.partition_point(|it| it.taken <= until)).0;
-    let mut near = earlier.iter().rev().take_while(|it| elapsed_ms(it.taken, run.taken) <= APART_MS_MAX);
-    earlier.is_empty() || near.any(|it| it.committed >= run.taken)
+    shares.into_iter().collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn run(taken_s: i64, committed_s: i64) -> Run {
-        Run { sequence: 1, taken: WallTime(taken_s * 1_000_000), committed: WallTime(committed_s * 1_000_000) }
-    }
-
     #[test]
-    fn only_runs_that_overlap_were_taken_together() {
-        let others = [run(1_000, 1_010), run(2_000, 9_000)];
-        let has = |taken_s, committed_s| has_partner(run(taken_s, committed_s), &others);
-        assert!(has(995, 1_001) && has(1_005, 1_020) && has(2_050, 2_060));
-        assert!(!has(1_011, 1_020) && !has(1_990, 1_999), "one backup after the other");
-        assert!(!has(5_000, 5_010) && !has(1_500, 9_000), "a snapshot that has waited in a spool");
-        assert!(has(500, 510), "before the other member's first snapshot");
+    fn a_share_needs_every_member_that_had_joined() {
+        let own = [(1, 10), (2, 20), (3, 30), (4, 40), (5, 50), (6, 60)];
+        let others = [[20, 30, 40, 60].into(), [30, 60].into(), [70].into()];
+        assert_eq!(shares(&own, &others).numbers().collect::<Vec<_>>(), [2, 3, 6]);
     }
 }

@@ -40,7 +40,7 @@ impl JournalScrub {
         let Ok(orders) = maintenance.group.extended_orders().await else { return 0 };
         let (is_due, mut repaired) = (std::mem::take(&mut self.is_due), 0);
         let mut known = std::mem::take(&mut self.damaged);
-        for ordered in orders {
+        for ordered in orders.into_iter().filter(|it| !super::is_spare(&it.order)) {
             let (source, needed) = (ordered.source, ordered.order.unabsorbed());
             let mut damaged = known.remove(&source).unwrap_or_default();
             let bases = if is_due { needed } else { needed.within(&bases_of(&damaged)) };

@@ -73,9 +73,11 @@ pub(super) fn describe(
     let complete = findings.iter().all(|finding| finding.severity != Severity::Incomplete);
     let heads = heads(&what, &pairs);
     let root = snapshot_root(job.ids, &heads, &what.blobs);
-    let snapshot = SnapshotId(random_array(job.sealing.entropy)?);
+    let random = SnapshotId(random_array(job.sealing.entropy)?);
     let sequence = before.map_or(1, |ledger| ledger.sequence + 1);
     let mut body = body(job, &what, &pairs, &findings)?;
+    let set = crate::snapshot::recovery_set::MemberSnapshot::of(&body);
+    let snapshot = set.as_ref().map_or(random, |it| random.in_capture(it.capture.id));
     findings.extend(add_journal(&mut body, absorbed, &detection)?);
     let mut detected = add_comparison(&mut body, detection, &what, &pairs)?;
     findings.append(&mut detected.findings);
@@ -115,7 +117,7 @@ pub(super) fn describe(
     };
     let named = pairs.iter().filter_map(|(class, outcome)| Some((class.schema.name.clone(), (*outcome)?.clone())));
     let outcome = BackupOutcome {
-        set: crate::snapshot::recovery_set::MemberSnapshot::of(&body),
+        set,
         scan: crate::capture::scan::Scan::of(&body),
         snapshot,
         sequence,

@@ -106,8 +106,8 @@ fn distinguishes_other_documents_unknown_versions_and_corruption() {
     let json = String::from_utf8(ring.to_json().unwrap()).unwrap();
     assert!(matches!(Keyring::from_json(b"PK\x03\x04"), Err(KeyringError::NotAKeyring)));
     assert!(matches!(Keyring::from_json(b"{\"a\":1}"), Err(KeyringError::NotAKeyring)));
-    let later = json.replace("\"version\": 1", "\"version\": 4");
-    assert!(matches!(Keyring::from_json(later.as_bytes()), Err(KeyringError::UnknownVersion { found: 4 })));
+    let later = json.replace("\"version\": 1", "\"version\": 5");
+    assert!(matches!(Keyring::from_json(later.as_bytes()), Err(KeyringError::UnknownVersion { found: 5 })));
     let broken = json.replace("\"domain\"", "\"demesne\"");
     assert!(matches!(Keyring::from_json(broken.as_bytes()), Err(KeyringError::Damaged { .. })));
 }

@@ -299,12 +299,23 @@ fn late(rows: Vec<Row>, overview: &Overview) -> Vec<CertificateSeen> {
         let life_us = i64::try_from(id.role.certificate_ttl().as_micros()).ok()?;
         let is_late = ends.saturating_sub(overview.now.0) < life_us / 4;
         let name = overview.name_of(&identity, &id)?;
-        is_late.then_some(CertificateSeen { identity, name, ends: WallTime(ends) })
+        (is_late && !overview.may_have_unrecorded_certificate(&identity)).then_some(CertificateSeen {
+            identity,
+            name,
+            ends: WallTime(ends),
+        })
     };
     newest.into_iter().filter_map(late).collect()
 }
 
 impl Overview {
+    /// A recovered cluster has no record of the renewals since its state backup. A host that is up has a valid certificate.
+    fn may_have_unrecorded_certificate(&self, identity: &str) -> bool {
+        let agents = self.agents.iter().map(|it| (&it.identity, it.liveness));
+        let mut hosts = agents.chain(self.depots.iter().map(|it| (&it.identity, it.liveness.as_deref())));
+        self.epoch > 1 && hosts.any(|(own, liveness)| own == identity && liveness == Some("up"))
+    }
+
     /// The registered name of a host's identity. Operators manage their own certificates.
     fn name_of(&self, identity: &str, id: &SpiffeId) -> Option<String> {
         let agent = self.agents.iter().find(|it| it.identity == identity).map(|it| format!("agent {}", it.name));
