@@ -22,6 +22,8 @@ def check_all(world: World, dice: Random) -> None:
     status = ask(world, "status")
     snapshots = {source: ask(world, f"snapshots {source}") for source in SOURCES}
     journals = {it["name"]: it.get("journal") for it in status["sources"]}
+    if any(it["kind"] == "clock_wrong" for it in status["findings"]):
+        world.model.doubt(world.clock.now(), world.clock.now())
     note_promises(world, journals)
     for snapshot in (it["snapshot"] for each in snapshots.values() for it in each):
         world.model.listed.setdefault(snapshot, world.clock.now())
@@ -76,7 +78,7 @@ def note_promises(world: World, journals: dict[str, Any]) -> None:
     for source, text in newest.items():
         model.recoverable[source] = max(parse_time(text), model.recoverable.get(source, 0))
     common = min(map(parse_time, newest.values()), default=0)
-    if all(is_promised(journal, common) for journal in journals.values()):
+    if model.is_dated(world.clock.now()) and all(is_promised(journal, common) for journal in journals.values()):
         model.set_point = max(common, model.set_point or 0)
 
 

@@ -239,6 +239,9 @@ def recover_coordinator(world: World, _: Random) -> None:
         for depot in ask(world, f"policy explain {source}")["depots"]:
             if not depot["allowed"] and depot["jurisdiction"] != model.forbidden:
                 world.cluster.insist_on(f"source set {source} --forbidden {model.forbidden or 'none'} --yes")
+    for depot in ask(world, "status")["depots"]:
+        if depot["state"] != "active":
+            world.cluster.insist_on(f"depot activate {depot['name']} --yes")
     world.begin("paused")
     heal(world)
 

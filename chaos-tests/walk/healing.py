@@ -59,7 +59,7 @@ def heal(world: World) -> None:
 
 
 def lacks_repair(world: World, file: Path, corrupted: bytes) -> bool:
-    """Whether a file is still corrupt, although it is needed: it is no surplus copy, and no snapshot has absorbed it."""
+    """Whether a file is still corrupt, although it is needed: neither a surplus copy nor an absorbed segment."""
     hosts, source = world.cluster.hosts, file.parent.name
     manifests = [it.stem for host in hosts for it in host.stored(f"manifests/{source}/*.manifest")]
     if file.suffix == ".segment" and not file.name.startswith(max(manifests, default="")):

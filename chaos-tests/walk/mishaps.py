@@ -313,7 +313,7 @@ def repair_accident(world: World, _: Random) -> None:
 def advance(world: World, seconds: int) -> None:
     world.cluster.note(f"# the wall clock advances by {seconds / 3600:g} hours")
     with world.application.lock:
-        world.model.clock_steps.append((world.clock.now(), world.clock.now() + seconds))
+        world.model.doubt(world.clock.now(), world.clock.now() + seconds)
         world.clock.advance(seconds)
 
 

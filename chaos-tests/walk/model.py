@@ -11,6 +11,8 @@ WINDOW_DAYS = 2
 TIME_ERROR = 0.4
 # A host takes a step of its clock for an error, until it has compared that clock with the members' again.
 STEP_DOUBT_SECONDS = 90
+# It applies that error also to the commits that it has yet to read.
+UNREAD_SECONDS = 12
 
 
 def person_name(number: int) -> str:
@@ -80,8 +82,8 @@ class Model:
     erasures: list[Erasure] = field(default_factory=list)
     # The id of each hold, with its snapshot.
     holds: dict[str, str] = field(default_factory=dict)
-    # The wall clock before and after each of its steps.
-    clock_steps: list[tuple[float, float]] = field(default_factory=list)
+    # The periods around the steps of the wall clock in which the hosts may doubt it.
+    doubts: list[tuple[float, float]] = field(default_factory=list)
     # When each snapshot was first listed. The catalog misdates one whose commit meets a step of the clock.
     listed: dict[str, float] = field(default_factory=dict)
     daily: int = 30
@@ -90,7 +92,10 @@ class Model:
 
     def is_dated(self, time: float) -> bool:
         """Whether the hosts and the model agree on what happened at a time."""
-        return not any(before - 1 <= time <= after + STEP_DOUBT_SECONDS for before, after in self.clock_steps)
+        return not any(start <= time <= end for start, end in self.doubts)
+
+    def doubt(self, before: float, after: float) -> None:
+        self.doubts.append((before - UNREAD_SECONDS, after + STEP_DOUBT_SECONDS))
 
     def loosen_dates(self) -> None:
         """The operator has ordered something that may keep data longer."""

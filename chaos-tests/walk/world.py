@@ -91,7 +91,7 @@ class World:
             raise RefusedError("the new cluster did not settle")
 
     def has_settled(self) -> bool:
-        """Whether the first host's roles have learned of the other members, and the idle source stores its set's marks."""
+        """Whether the first host's roles know the other members, and the idle source stores its set's marks."""
         hosts = self.cluster.hosts
         journals = {file.parent.name for host in hosts for file in host.stored("journal/*/*.segment")}
         files = [self.cluster.berlin.role(it) / "members" for it in ("agent", "depot")]

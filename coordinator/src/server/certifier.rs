@@ -13,7 +13,7 @@ use strongroom_core::entropy::Entropy;
 use strongroom_core::id::CertificateSerial;
 use strongroom_core::time::WallTime;
 use strongroom_platform::clock::Clock;
-use strongroom_platform::tls::identity::renewals_begin;
+use strongroom_platform::tls::identity::{RENEWAL_GRACE, renewals_begin};
 use strongroom_platform::tls::{
     AuthorityError, CertificateChain, CheckedRequest, Issuer, NamedCertificate, Serial, TrustDomain, Validity,
 };
@@ -92,6 +92,28 @@ impl Certifier {
             latest_certificate(member.machine().rows(), &subject, member.machine().stamp().accrued_ms)
         });
         found.await.ok().and_then(Result::ok).ok_or(CertifyError::Forward(ForwardError::NotDone))
+    }
+
+    /// The latest recorded certificate of an identity, if the shown one is newer. Every issued certificate is recorded, so
+    /// a recovery from an older state has lost that record.
+    pub(crate) async fn recorded_before(
+        &self,
+        request: &CheckedRequest,
+        shown: CertificateSerial,
+        validity: Validity,
+    ) -> Option<CertificateSerial> {
+        let latest = self.latest(request).await.ok()??;
+        let records = self
+            .forwarder
+            .engine()
+            .inspect(move |member| [shown, latest].map(|serial| query::certificate(member.machine().rows(), &serial)));
+        let is_newer = match records.await.ok()? {
+            [Ok(None), Ok(Some(latest))] => latest.not_after < validity.not_after(),
+            // Records are pruned only after the grace period.
+            [Ok(None), Ok(None)] => validity.since_end(self.now()).is_none_or(|overdue| overdue <= RENEWAL_GRACE),
+            _ => false,
+        };
+        is_newer.then_some(latest)
     }
 
     /// The forwarder that sends commands to the leader.

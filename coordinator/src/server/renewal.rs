@@ -56,6 +56,7 @@ impl RenewalService {
         let renews = serial_of(&peer.serial)
             .ok_or_else(|| refused("malformed", "the certificate was not issued by this cluster"))?;
         self.precheck(checked.id()).await?;
+        let renews = self.certifier.recorded_before(&checked, renews, peer.validity).await.unwrap_or(renews);
         let renews = match peer.validity.since_end(self.certifier.now()).filter(|overdue| *overdue > RENEWAL_GRACE) {
             Some(overdue) => self.after_absence(&checked, renews, overdue).await?,
             None => renews,
@@ -77,7 +78,10 @@ impl RenewalService {
         } else {
             match self.certifier.latest(request).await.map_err(|error| failure_of(&error))? {
                 Some(latest) if latest == shown || request.is_key_of(latest.0) => return Ok(latest),
-                Some(_) => "a newer one has been issued to another copy of this identity".to_owned(),
+                Some(_) => {
+                    "a newer one has been issued to another copy of this identity, or a recovery lost its record"
+                        .to_owned()
+                }
                 None => "it was revoked, or the cluster has no record of it".to_owned(),
             }
         };

@@ -61,6 +61,35 @@ fn a_recovery_from_an_older_state_gets_its_rules_holds_and_keyring_back() {
 }
 
 #[test]
+fn certificates_that_were_renewed_after_the_state_backup_are_renewed_again() {
+    let (place, berlin) = berlin();
+    place.source("cmdb", TABLE);
+    let settings: toml::Table =
+        std::fs::read_to_string(place.path("room/up/coordinator/config.toml")).unwrap().parse().unwrap();
+    let address = settings["listen"].as_str().unwrap();
+    for name in ["bob", "carol"] {
+        run(&place, &format!("operator add {name} --role operator")).done();
+        std::fs::write(place.path("token"), run(&place, &format!("operator token {name} --quiet")).done().out).unwrap();
+        run(&place, &format!("operator enrol {name} --token-file token --endpoint {address}")).done();
+    }
+    run(&place, "coordinator backup --output cluster.state").done();
+    berlin.terminate();
+    let work_on_day = |day: i64, operators: &[&str]| {
+        place.set_clocks_ahead(day);
+        let berlin = Running::again(&place);
+        for name in operators {
+            run(&place, &format!("snapshots --identity {name} --timeout 1m")).done();
+        }
+        wait_for(&place, "a backup", || run(&place, "backup cmdb --timeout 1m").code == Some(0));
+        berlin.terminate();
+    };
+    work_on_day(2, &["bob", "carol"]);
+    recover(&place, "cluster.state", address);
+    work_on_day(4, &["bob"]);
+    work_on_day(60, &["carol"]);
+}
+
+#[test]
 fn a_state_backup_has_no_authenticator_and_its_operators_enrol_again() {
     let (place, berlin) = berlin();
     let enrol = |steps: i32| {
