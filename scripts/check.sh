@@ -180,7 +180,7 @@ part_gate() {
     check "Rust API of the releases" python3 -B -m scripts.rust_api check
     check "tests" cargo nextest run --workspace --locked
     check "logic of the walk" env PYTHONPATH=chaos-tests python3 -B -m unittest --quiet walk.test_logic
-    check "short walks" walk debug --no-shrink --seeds 1 --steps 10 --replay "$GATE_WALK"
+    check "short walks" walk debug --no-shrink --seeds 2 --steps 10 --replay "$GATE_WALK"
     check "alerts and dashboard" deploy/observability/test.sh
     check "licences, bans and sources" cargo deny --locked check --hide-inclusion-graph licenses bans sources
     check_advisories

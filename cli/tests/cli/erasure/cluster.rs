@@ -77,8 +77,21 @@ fn slow_erasures_and_withdrawals_return_to_a_recovered_and_to_a_new_cluster() {
 }
 
 #[test]
+fn slow_with_guards_an_undo_needs_the_coordinator_on_another_host_than_the_agent_s() {
+    let mut site = cluster();
+    let cluster = format!("--endpoint {} --identity ann --timeout 2s", site.daemons.running().join(","));
+    site.place.change("hr.db", "DELETE FROM guest WHERE id = 3");
+    let line = format!("restore hr@latest --record guest:3 --to sqlite:hr.db --yes --json {KEY}");
+    let report = ask(&site, &line).done().documents().pop().unwrap();
+    site.daemons.kill("m0");
+    let undo = format!("restore --undo {} --to sqlite:hr.db --yes {cluster}", report["restore"].as_str().unwrap());
+    assert!(run(&site, &undo).ended_with(27).err.contains("nothing was undone"));
+}
+
+#[test]
 fn slow_without_a_coordinator_an_undo_works_unless_the_source_has_erasures() {
     let mut site = cluster();
+    ask(&site, "policy guards off").done();
     let cluster = format!("--endpoint {} --identity ann --timeout 2s", site.daemons.running().join(","));
     site.place
         .change("hr.db", "UPDATE guest SET name = 'Orrinder Vexley' WHERE id = 2; DELETE FROM guest WHERE id = 3");

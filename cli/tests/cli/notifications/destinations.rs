@@ -177,7 +177,8 @@ fn slow_syslog_gets_each_audit_event_once_across_an_outage() {
     receivers.run(&["audit", "export", "--output", "audit.jsonl"]).done();
     let export = std::fs::read_to_string(receivers.place.path("audit.jsonl")).unwrap();
     let logged = export.lines().skip(1).map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let got: Vec<Value> = receivers.received("syslog").into_iter().filter(|it| it["msgid"] != "test").collect();
+    // Tests, and the announcements to a former destination, are no events of the audit log.
+    let got: Vec<Value> = receivers.received("syslog").into_iter().filter(|it| it["msg"]["leaf"].is_u64()).collect();
     let logged: Vec<Value> = logged.skip_while(|line| line["leaf"] != got[0]["msg"]["leaf"]).collect();
     for (got, logged) in got.iter().zip(&logged) {
         assert_eq!((&got["msg"]["leaf"], &got["timestamp"]), (&logged["leaf"], &logged["event"]["wall"]));

@@ -99,6 +99,9 @@ fn agent_and_depot_refuse_a_forbidden_placement_under_a_locked_policy() {
 
     // The owner takes the lock back.
     ask(&site, "schedule set cmdb --jurisdictions DE --copies 2 --policy-key intruder.key").done();
+    site.daemons.wait_for("every host's report on that lock", |it| {
+        it.json(&["policy", "explain", "cmdb"])["lock"]["waiting_for"].as_array().unwrap().is_empty()
+    });
     ask(&site, "policy lock cmdb --policy-key owner.key --replace-key --yes").done();
     site.run_until_protected("cmdb");
     site.daemons.wait_for("a status without refusals", |_| findings(&site, "policy_refused").is_empty());

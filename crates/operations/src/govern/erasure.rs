@@ -62,8 +62,8 @@ fn applies_to_undo(client: &Client, name: &str, list: &ErasureList) -> bool {
     true
 }
 
-/// The erasures in the local agent's list, or none. Fails if this host has seen others, or has no list
-/// while the coordinator is down. `failure` is the coordinator's.
+/// The erasures in the local agent's list, or none. Fails if this host has seen others, or, with the newest guards,
+/// has no list while the coordinator is down. `failure` is the coordinator's.
 fn without_coordinator(
     client: &Client,
     name: &str,
@@ -73,13 +73,18 @@ fn without_coordinator(
     let list = local.as_ref().map(|(agent, it)| of_agent(client, agent, it.facts.id)).transpose()?.unwrap_or_default();
     let cause = failure.map(|it| it.chain().join(": "));
     let is_unknown = local.is_none() && failure.is_some_and(|it| it.code() != Code::NotFound);
-    if is_unknown || is_outdated(client, name, &list) {
+    if (is_unknown && crate::read::erasure_cache::has_guards(client)) || is_outdated(client, name, &list) {
         let cause = cause.as_deref().unwrap_or("the agent's copy is outdated");
         let what = format!("nothing was undone, because the erasures of {name} can't be read: {cause}");
         return Err(Failure::new(failure.map_or(Code::AgentUnavailable, Failure::code), what)
             .advise(format!("Repeat the undo when `strongroom erasure ls {name}` works and its agent runs.")));
     }
-    let Some((agent, source)) = local else { return Ok(None) };
+    let Some((agent, source)) = local else {
+        if let Some(cause) = cause {
+            client.warn(format!("this host knows of no erasure of {name}, and can't check for new ones: {cause}"));
+        }
+        return Ok(None);
+    };
     let ids = IdFunctions::new(agent.profile(), &source.secrets.id_key());
     applies_to_undo(client, name, &list).then(|| Eraser::new(&ids, &list)).transpose()
 }

@@ -17,9 +17,12 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_retention::erasures::{ErasureEntry, ErasureList};
 
 use crate::Client;
+use crate::installation::coordinator::Coordinator;
 use crate::installation::file_lock::inherit_owner;
+use crate::installation::guards;
 
 const DIRECTORY: &str = "erasures";
+const GUARDS: &str = "guards";
 
 /// How far the snapshots were searched for the data of one erasure.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -93,6 +96,22 @@ pub(crate) fn remember(client: &Client, name: &str, list: &ErasureList) {
 /// Whether a copy of a source's list lacks an erasure that this host has seen.
 pub(crate) fn is_outdated(client: &Client, name: &str, copy: &ErasureList) -> bool {
     list_paths(client, name).iter().flat_map(|path| read::<ErasureEntry>(path)).any(|entry| !copy.covers(&entry))
+}
+
+/// Records whether the cluster has the newest guards on, for an undo while its coordinator is down.
+pub(crate) fn remember_guards(client: &Client) {
+    if client.location.from_agent.is_some() || !client.installation().has_scheduler {
+        return;
+    }
+    let Ok(is_on) = Coordinator::look(client).and_then(|mut it| guards::has_newest(&mut it)) else { return };
+    for path in paths(client, GUARDS).iter().filter(|path| read::<bool>(path) != [is_on]) {
+        write(path, format!("[{is_on}]").as_bytes());
+    }
+}
+
+/// Whether the newest guards were on at this client's last record restore.
+pub(crate) fn has_guards(client: &Client) -> bool {
+    paths(client, GUARDS).iter().any(|path| read::<bool>(path) == [true])
 }
 
 pub(crate) fn progress(client: &Client, source: SourceId) -> Vec<SearchProgress> {

@@ -149,6 +149,9 @@ impl Run<'_> {
         }
         require_possible(shown.as_ref().unwrap_or(&plan))?;
         drop(shown);
+        if self.origin.is_some() {
+            crate::read::erasure_cache::remember_guards(self.client);
+        }
         let restore =
             RestoreId(random_array(self.client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
         let job = Job {

@@ -20,6 +20,9 @@ use crate::installation::coordinator::rows::id_of;
 use crate::installation::coordinator::topology::Topology;
 use crate::installation::schedule::Schedule;
 
+/// A rejection names no version, so one of the replaced lock may arrive late. Its host corrects it within this time.
+const LATE_REJECTION: Duration = Duration::from_secs(12);
+
 /// How often the hosts' reports are read while the command waits for them.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -134,7 +137,9 @@ impl LockPlan {
         let (topology, began) = (Topology::read(&mut coordinator)?, client.clock.monotonic());
         loop {
             let status = LockStatus::of(&topology, &row, &coordinator.residency(&row.source)?).unwrap_or_default();
-            if !client.may_wait(began) || status.waiting_for.is_empty() {
+            let may_be_late = request.replaces_key && client.clock.monotonic().since(began) < LATE_REJECTION;
+            let is_settled = status.waiting_for.is_empty() && (status.rejected_by.is_empty() || !may_be_late);
+            if !client.may_wait(began) || is_settled {
                 self.lock = status;
                 return Ok(());
             }
