@@ -40,17 +40,20 @@ fn ms_since(now: MonotonicTime, then: MonotonicTime) -> u64 {
     u64::try_from(now.since(then).as_millis()).unwrap_or(u64::MAX)
 }
 
+/// A time on both of the leader's clocks.
+type Instant = (MonotonicTime, WallTime);
+
 /// The latest journal report from each agent and depot. Clones share the reports.
 #[derive(Clone, Default)]
 pub(crate) struct JournalReports {
-    agents: BTreeMap<AgentId, (MonotonicTime, Arc<BTreeMap<SourceId, Progress>>)>,
+    agents: BTreeMap<AgentId, (Instant, Arc<BTreeMap<SourceId, Progress>>)>,
     /// The agents whose last heartbeat listed no journals. Their entries in `agents` are from an earlier heartbeat.
     idle: BTreeSet<AgentId>,
     depots: BTreeMap<DepotId, Arc<BTreeMap<SourceId, Tip>>>,
 }
 
 impl JournalReports {
-    pub(super) fn note_agent(&mut self, agent: AgentId, reports: &[SourceReport], now: MonotonicTime) {
+    pub(super) fn note_agent(&mut self, agent: AgentId, reports: &[SourceReport], now: Instant) {
         let read = |it: &SourceReport| {
             let source = SourceId(it.source.as_slice().try_into().ok()?);
             let mut progress: Progress = serde_json::from_slice(&it.report).ok()?;
@@ -86,11 +89,12 @@ impl JournalReports {
     }
 
     /// Returns the age in milliseconds of an agent's last report on a source's journal, and the report itself with that
-    /// age added to `confirmed_age_ms`.
-    fn progress(&self, agent: AgentId, source: SourceId, now: MonotonicTime) -> Option<(u64, Progress)> {
+    /// age added to `confirmed_age_ms`. A step of the wall clock counts there, or it would advance the recovery point.
+    fn progress(&self, agent: AgentId, source: SourceId, now: Instant) -> Option<(u64, Progress)> {
         let (heard, journals) = self.agents.get(&agent)?;
-        let (ago_ms, progress) = (ms_since(now, *heard), journals.get(&source)?);
-        let confirmed_age_ms = progress.confirmed_age_ms.map(|age_ms| age_ms.saturating_add(ago_ms));
+        let (ago_ms, progress) = (ms_since(now.0, heard.0), journals.get(&source)?);
+        let added_ms = ago_ms.max(elapsed_ms(heard.1, now.1));
+        let confirmed_age_ms = progress.confirmed_age_ms.map(|age_ms| age_ms.saturating_add(added_ms));
         let ago_ms = if self.idle.contains(&agent) { u64::MAX } else { ago_ms };
         Some((ago_ms, Progress { confirmed_age_ms, ..progress.clone() }))
     }
@@ -116,7 +120,7 @@ impl JournalReports {
     /// The sources for which agents request a snapshot.
     pub(super) fn requests(&self, now: MonotonicTime) -> BTreeSet<(AgentId, SourceId)> {
         let mut requests = BTreeSet::new();
-        for (agent, (_, journals)) in self.agents.iter().filter(|(_, it)| ms_since(now, it.0) < AGENT_AWAY_MS) {
+        for (agent, (_, journals)) in self.agents.iter().filter(|(_, it)| ms_since(now, it.0.0) < AGENT_AWAY_MS) {
             requests.extend(journals.iter().filter(|(_, it)| it.wants_snapshot).map(|(source, _)| (*agent, *source)));
         }
         requests
@@ -199,7 +203,7 @@ impl Observation<'_> {
         let history =
             History { absorbed: strongroom_retention::Sequences::default(), ..journal::history(rows, source)? };
         let (heard_ago_ms, progress) =
-            self.view.and_then(|it| it.reports.progress(row.facts.agent, source, it.now)).unzip();
+            self.view.and_then(|it| it.reports.progress(row.facts.agent, source, (it.now, self.wall))).unzip();
         let (mut progress, base) = (progress.unwrap_or_default(), self.base(rows, source)?);
         // The agent counts the depots that confirm its journal, but does not know their regions. So the policy's region
         // requirement is checked here.
@@ -271,8 +275,8 @@ mod tests {
     const AGENT: AgentId = AgentId([1; 16]);
     const SOURCE: SourceId = SourceId([2; 16]);
 
-    fn at(seconds: u64) -> MonotonicTime {
-        MonotonicTime::from_nanos(seconds * 1_000_000_000)
+    fn at(seconds: u32) -> Instant {
+        (MonotonicTime::from_nanos(u64::from(seconds) * 1_000_000_000), WallTime(i64::from(seconds) * 1_000_000))
     }
 
     #[test]
@@ -284,17 +288,19 @@ mod tests {
         assert!(reports.progress(AGENT, SOURCE, at(15)).unwrap().0 > AGENT_AWAY_MS);
         reports.note_agent(AGENT, &report(r#"{"wants_snapshot": true}"#), at(20));
         assert_eq!(reports.progress(AGENT, SOURCE, at(21)).unwrap().1.confirmed_age_ms, Some(13_000));
+        let after_step = (at(21).0, at(3_621).1);
+        assert_eq!(reports.progress(AGENT, SOURCE, after_step).unwrap().1.confirmed_age_ms, Some(3_613_000));
         assert!(reports.progress(AgentId([3; 16]), SOURCE, at(21)).is_none());
-        assert_eq!([21, 60].map(|it| reports.requests(at(it)).len()), [1, 0]);
+        assert_eq!([21, 60].map(|it| reports.requests(at(it).0).len()), [1, 0]);
         reports.clear_request(AGENT, SOURCE);
-        assert!(reports.requests(at(21)).is_empty());
+        assert!(reports.requests(at(21).0).is_empty());
     }
 
     #[test]
     fn a_silent_agent_is_unknown_only_to_a_new_leader() {
         let history = History { started: Some((1, WallTime(0))), ..History::default() };
         let states = [5, 25].map(|seconds| {
-            let view = JournalView { reports: JournalReports::default(), now: at(seconds), term_started: at(0) };
+            let view = JournalView { reports: JournalReports::default(), now: at(seconds).0, term_started: at(0).0 };
             let depots = &DepotConditions::default();
             let observation = Observation { cluster_ms: 0, wall: WallTime(1 << 40), depots, view: Some(&view) };
             observation.state(&history, None, &Progress::default())

@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
+use strongroom_platform::clock::MonotonicTime;
 use strongroom_retention::journal::Breaches;
 
 use super::loss::Loss;
@@ -40,6 +41,9 @@ pub(super) struct Signals {
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Recovery {
     pub confirmed: Option<WallTime>,
+    /// The monotonic time from which `confirmed` was computed.
+    #[serde(skip)]
+    pub confirmed_at: Option<MonotonicTime>,
     /// Locates the journal's newest `Mark` entry: the sequence number of the base snapshot, the number of segments up
     /// to the mark, and the mark's time.
     pub tip: Option<(u64, u64, WallTime)>,

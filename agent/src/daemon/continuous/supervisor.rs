@@ -217,6 +217,8 @@ impl Supervised {
         let recovery = &mut shared.recovery;
         if let Some(uploads) = uploads.as_ref().filter(|_| !lacks_depots)
             && let Some(at) = uploads.confirmed_until().filter(|at| Some(*at) >= self.enabled)
+            // Converted again after a step of the wall clock, the point would cover the segments that wait.
+            && (recovery.confirmed_at.replace(at) != Some(at) || uploads.waiting_bytes == 0)
         {
             recovery.confirmed = Some(WallTime(now.0.saturating_sub(reading.monotonic.micros_after(at))));
         }

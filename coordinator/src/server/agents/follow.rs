@@ -124,7 +124,8 @@ impl AgentStream {
                 Some(AgentMessage::Ended(ended)) => self.ended(ended).await?,
                 Some(AgentMessage::Alive(alive)) => {
                     self.links.note_health(self.key, &alive);
-                    self.links.journals(|it| it.note_agent(self.agent, &alive.journals, self.clock.monotonic()));
+                    let now = (self.clock.monotonic(), self.clock.wall());
+                    self.links.journals(|it| it.note_agent(self.agent, &alive.journals, now));
                 }
                 Some(AgentMessage::Job(answer)) => self.links.answer(self.key, answer),
                 None => {}
