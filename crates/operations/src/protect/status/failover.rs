@@ -18,13 +18,21 @@ fn region(RegionSeen { name, liveness }: &RegionSeen) -> Option<Finding> {
     (*liveness != "up").then(|| Finding::attention("region_down", format!("region {name}"), what, next))
 }
 
+/// A host that was restored from an old image has a certificate that members no longer renew. Only its log shows that.
+pub(super) fn if_locked_out(name: &str) -> String {
+    format!("If its log says that its certificate has expired, renew it with `strongroom token --renew {name}`.")
+}
+
 fn depot(depot: &DepotSeen) -> Option<Finding> {
     let (name, liveness) = (&depot.name, depot.liveness.as_deref().unwrap_or_default());
     let finding = |kind, what: &str, next: &str| Some(Finding::attention(kind, format!("depot {name}"), what, next));
     if depot.is_unresponsive() {
         let what =
             format!("it is {liveness}: the leader has not heard from it for {}", rough(depot.silent_ms.unwrap_or(0)));
-        let next = format!("Start it, or check its network. If it will not return: strongroom depot rm {name}");
+        let next = format!(
+            "Start it, or check its network. {} If it will not return: strongroom depot rm {name}",
+            if_locked_out(name)
+        );
         return finding("depot_down", &what, &next);
     }
     match depot {

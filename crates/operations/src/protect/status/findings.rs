@@ -4,6 +4,7 @@ use strongroom_connector::login_expiry;
 use strongroom_core::error::Code;
 use strongroom_model::text::{self, rough};
 
+use super::failover::if_locked_out;
 use super::model::{Overview, SourceSeen};
 use crate::installation::coordinator::forecast::reason;
 use crate::installation::finding::{Finding, Gravity};
@@ -209,7 +210,7 @@ fn agents(overview: &Overview) -> Vec<Finding> {
             "agent_down",
             format!("agent {name}"),
             what,
-            "Start it, and check that it can reach the members.",
+            format!("Start it, and check that it can reach the members. {}", if_locked_out(name)),
         )
     };
     silent.map(|it| finding(&it.name)).collect()
