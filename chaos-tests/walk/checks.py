@@ -3,11 +3,12 @@
 import json
 import re
 import shutil
+from contextlib import suppress
 from pathlib import Path
 from random import Random
 from typing import Any
 
-from .cluster import DONE, Host, RefusedError, Result, format_time, holds_within, parse_time
+from .cluster import Host, RefusedError, Result, format_time, holds_within, parse_time
 from .database import DIGEST, SCRATCH_PORT, url
 from .model import DAY, OMITTED_SECRET, SOURCES, TIME_ERROR, WINDOW_DAYS, ViolationError, person_name
 from .world import World
@@ -19,21 +20,17 @@ DATA_SUFFIXES = (".pack", ".segment", ".manifest", ".tree")
 
 def check_all(world: World, dice: Random) -> None:
     require_running(world)
-    status = ask(world, "status")
-    snapshots = {source: ask(world, f"snapshots {source}") for source in SOURCES}
+    status = ask_status(world)
     journals = {it["name"]: it.get("journal") for it in status["sources"]}
-    if any(it["kind"] == "clock_wrong" for it in status["findings"]):
-        world.model.doubt(world.clock.now(), world.clock.now())
     note_promises(world, journals)
-    for snapshot in (it["snapshot"] for each in snapshots.values() for it in each):
-        world.model.listed.setdefault(snapshot, world.clock.now())
-    check_newest_points(world, dice)
-    source = dice.choice(["busy", "busy", "idle"])
-    if dice.random() < 0.5 or not check_earlier_point(world, source, journals[source], dice):
-        check_snapshot(world, source, snapshots[source], dice)
+    check_one_promise(world, journals, dice)
     check_residency(world)
-    check_revoked_keys(world, status)
-    check_retention(world, snapshots)
+    check_revoked_keys(world, status, dice)
+    # The listings are read again only if the sources' sizes or windows, or the day, show that they may have changed.
+    summary = [(it["retention"], (it.get("journal") or {}).get("recoverable_from")) for it in status["sources"]]
+    if world.model.summary != (current := (world.clock.now() // DAY, summary)):
+        world.model.summary = current
+        check_retention(world)
 
 
 def require_running(world: World) -> None:
@@ -59,6 +56,13 @@ def ask(world: World, line: str) -> Any:
     return answers[-1]
 
 
+def ask_status(world: World, options: str = "") -> Any:
+    status = ask(world, f"status {options}")
+    if any(it["kind"] == "clock_wrong" for it in status["findings"]):
+        world.model.doubt(world.clock.now(), world.clock.now())
+    return status
+
+
 # ---- what is promised restores exactly ----
 
 
@@ -75,10 +79,13 @@ def is_promised(journal: Any, time: float) -> bool:
 def note_promises(world: World, journals: dict[str, Any]) -> None:
     model = world.model
     newest = {name: it["recoverable_until"] for name, it in journals.items() if it and it["recoverable_until"]}
+    # For a few seconds after a step of all clocks, the agent dates its point by one time and the leader by the other.
+    if not model.is_dated(world.clock.now()):
+        return
     for source, text in newest.items():
         model.recoverable[source] = max(parse_time(text), model.recoverable.get(source, 0))
     common = min(map(parse_time, newest.values()), default=0)
-    if model.is_dated(world.clock.now()) and all(is_promised(journal, common) for journal in journals.values()):
+    if all(is_promised(journal, common) for journal in journals.values()):
         model.set_point = max(common, model.set_point or 0)
 
 
@@ -87,8 +94,9 @@ def restore(world: World, line: str, sources: tuple[str, ...]) -> Result:
 
     def is_restored() -> bool:
         for source in sources:
-            world.scratch.drop(f"restored_{source}")
-        results.append(world.cluster.attempt(f"restore {line} {world.key} --yes", is_check=True))
+            # Only after a failure does the restore create the database.
+            (world.scratch.drop if results else world.scratch.empty)(f"restored_{source}")
+        results.append(world.cluster.attempt(f"restore {line} {world.key} --loaders 1 --yes", is_check=True))
         # After a step of the clock, even a depot that is running is out of reach until it has renewed its certificate.
         return results[-1].code == 0 and (world.has("outage") or " was not read" not in results[-1].err)
 
@@ -121,15 +129,21 @@ def check_restore(world: World, source: str, selector: str, period: tuple[float,
     require_state(world, source, f"restored_{source}", period, f"`{result.line}`")
 
 
-def check_newest_points(world: World, dice: Random) -> None:
-    model = world.model
-    if "busy" in model.recoverable and (model.set_point is None or dice.random() < 0.3):
-        check_restore(world, "busy", "busy --at latest", (model.recoverable["busy"], float("inf")))
-    if model.set_point is not None:
-        targets = " ".join(f"--to {source}={target(source)}" for source in SOURCES)
+def check_one_promise(world: World, journals: dict[str, Any], dice: Random) -> None:
+    """Restores the set's newest point, the busy source's, an earlier point, or a snapshot."""
+    model, source, number = world.model, dice.choice(["busy", "busy", "idle"]), dice.random()
+    # What the agent's site has not sent is lost with it, so the newest points matter most while it is away.
+    if not world.agent.is_available:
+        number *= 0.6
+    if number < 0.25 and model.set_point is not None:
+        targets = " ".join(f"--to {member}={target(member)}" for member in SOURCES)
         result = restore(world, f"--set app --at latest {targets}", SOURCES)
-        for source in SOURCES:
-            require_state(world, source, f"restored_{source}", (model.set_point, float("inf")), f"`{result.line}`")
+        for member in SOURCES:
+            require_state(world, member, f"restored_{member}", (model.set_point, float("inf")), f"`{result.line}`")
+    elif number < 0.5 and "busy" in model.recoverable:
+        check_restore(world, "busy", "busy --at latest", (model.recoverable["busy"], float("inf")))
+    elif number > 0.8 or not check_earlier_point(world, source, journals[source], dice):
+        check_snapshot(world, source, dice)
 
 
 def check_earlier_point(world: World, source: str, journal: Any, dice: Random) -> bool:
@@ -141,8 +155,15 @@ def check_earlier_point(world: World, source: str, journal: Any, dice: Random) -
     return bool(times)
 
 
-def check_snapshot(world: World, source: str, snapshots: list[Any], dice: Random) -> None:
-    protected = [it for it in snapshots if it["protected"] and it["complete"]]
+def list_snapshots(world: World, source: str) -> list[Any]:
+    snapshots = list(ask(world, f"snapshots {source}"))
+    for it in snapshots:
+        world.model.listed.setdefault(it["snapshot"], world.clock.now())
+    return snapshots
+
+
+def check_snapshot(world: World, source: str, dice: Random) -> None:
+    protected = [it for it in list_snapshots(world, source) if it["protected"] and it["complete"]]
     model = world.model
     protected = [it for it in protected if model.is_dated(parse_time(it["started"]))]
     protected = [it for it in protected if model.is_dated(model.listed[it["snapshot"]])]
@@ -184,44 +205,40 @@ def keyring_copy(world: World, key: str) -> Path:
     return world.directory / f"{key}.keyrings"
 
 
-def read_as_thief(world: World, key: str) -> float | None:
-    """The newest commit that a key and its old keyring read from a copy of each depot."""
-    times: list[float] = []
-    for host in world.cluster.hosts:
-        repository = max(host.repositories(), key=lambda it: len(list(it.glob("journal/*/*"))), default=None)
-        if repository is None or not (repository / "format").exists():
-            continue
-        stolen = world.directory / "stolen"
-        shutil.rmtree(stolen, ignore_errors=True)
-        try:
-            shutil.copytree(repository, stolen, ignore=shutil.ignore_patterns("keys"))
-        except (shutil.Error, FileNotFoundError):
-            continue
-        shutil.copytree(keyring_copy(world, key), stolen / "keys")
-        line = f"rescue --depot stolen --key {key} --trust-keyring --source busy --format jsonl --class ci"
-        result = world.cluster.local(host, line, is_check=True)
-        times += [float(json.loads(it)["fields"]["written"]) for it in re.findall(r"^{.*", result.out, re.MULTILINE)]
-        if result.code in DONE:
-            break
-    return max(times, default=None)
+def repositories_of_busy(world: World, status: Any) -> list[tuple[Host, Path]]:
+    source = next(it["source"] for it in status["sources"] if it["name"] == "busy")
+    every = [(host, repository) for host in world.cluster.hosts for repository in host.repositories()]
+    return [(host, repository) for host, repository in every if any(repository.glob(f"manifests/{source}/*"))]
 
 
-def check_revoked_keys(world: World, status: Any) -> None:
-    revoked = world.model.revoked
+def read_as_thief(world: World, key: str, host: Host, repository: Path) -> float | None:
+    """The newest commit that a key and its old keyring read from a copy of a depot."""
+    stolen = world.directory / "stolen"
+    shutil.rmtree(stolen, ignore_errors=True)
+    with suppress(shutil.Error, FileNotFoundError):
+        shutil.copytree(repository, stolen, ignore=shutil.ignore_patterns("keys"))
+    shutil.copytree(keyring_copy(world, key), stolen / "keys")
+    line = f"rescue --depot stolen --key {key} --trust-keyring --source busy --format jsonl --class ci"
+    records = re.findall(r"^{.*", world.cluster.local(host, line, is_check=True).out, re.MULTILINE)
+    return max((float(json.loads(it)["fields"]["written"]) for it in records), default=None)
+
+
+def check_revoked_keys(world: World, status: Any, dice: Random) -> None:
+    revoked, depots = world.model.revoked, repositories_of_busy(world, status)
     is_pending = any(it["kind"] == "revocation_pending" for it in status["findings"])
     for key in list(revoked)[-1:]:
         if (since := revoked[key]) is None:
             revoked[key] = None if is_pending else world.clock.now()
-        elif (newest := read_as_thief(world, key)) is not None and newest > since:
+        elif depots and (newest := read_as_thief(world, key, *dice.choice(depots))) is not None and newest > since:
             raise ViolationError("revocation", f"{key} reads a commit of {newest - since:.0f} s after its revocation")
 
 
 # ---- dates hold ----
 
 
-def check_retention(world: World, snapshots: dict[str, list[Any]]) -> None:
+def check_retention(world: World) -> None:
     model = world.model
-    listed = {it["snapshot"]: it for each in snapshots.values() for it in each}
+    listed = {it["snapshot"]: it for source in SOURCES for it in list_snapshots(world, source)}
     for hold, snapshot in model.holds.items():
         if snapshot not in listed:
             raise ViolationError("hold", f"the snapshot {snapshot} of the hold {hold} is gone")

@@ -17,6 +17,7 @@ from .model import ViolationError
 COMMAND_TIMEOUT = 240
 # Exit codes of a command that did its work: done, incomplete, and durable but not yet protected.
 DONE = (0, 3, 4)
+FAULTS_FOUND = 26
 PANIC = 101
 MEMBER_PORT = 7411
 

@@ -9,8 +9,8 @@ from pathlib import Path
 from random import Random
 
 from . import runbooks
-from .checks import ask, keyring_copy, read_as_thief
-from .cluster import Host, RefusedError, required
+from .checks import ask, keyring_copy, read_as_thief, repositories_of_busy
+from .cluster import FAULTS_FOUND, Host, RefusedError, required
 from .healing import afflict, heal
 from .model import PEOPLE, SOURCES, WINDOW_DAYS, Erasure
 from .steps import step
@@ -46,7 +46,9 @@ def backup_set(world: World, _: Random) -> None:
 
 @step()
 def verify(world: World, dice: Random) -> None:
-    world.cluster.run(f"verify {dice.choice(SOURCES)}@latest --read-data {world.key}")
+    result = world.cluster.attempt(f"verify {dice.choice(SOURCES)}@latest --read-data {world.key}")
+    if result.code != FAULTS_FOUND or not world.has("damage"):
+        required(result)
 
 
 @step()
@@ -69,22 +71,29 @@ def forget(world: World, _: Random) -> None:
     world.cluster.run("forget --yes")
 
 
-@step()
-def forget_one(world: World, dice: Random) -> None:
-    snapshots = [it["snapshot"] for it in ask(world, f"snapshots {dice.choice(SOURCES)}")[:-2]]
-    snapshots = [it for it in snapshots if it not in world.model.holds.values()]
-    if not snapshots:
+def forget_snapshot(world: World, dice: Random) -> str:
+    """Moves an older snapshot into the trash, and returns its source."""
+    older = [(source, it["snapshot"]) for source in SOURCES for it in ask(world, f"snapshots {source}")[:-1]]
+    older = [it for it in older if it[1] not in world.model.holds.values()]
+    if not older:
         raise RefusedError("there is no snapshot to forget")
+    source, snapshot = dice.choice(older)
     world.model.set_days.clear()
     world.model.set_point = None
-    world.cluster.run(f"forget {dice.choice(snapshots)} --yes")
+    world.cluster.run(f"forget {snapshot} --yes")
+    return source
 
 
 @step()
-def undo_forget(world: World, _: Random) -> None:
+def forget_one(world: World, dice: Random) -> None:
+    forget_snapshot(world, dice)
+
+
+@step()
+def undo_forget(world: World, dice: Random) -> None:
     world.model.loosen_dates()
-    results = [world.cluster.attempt(f"forget {source} --undo --yes") for source in SOURCES]
-    required(min(results, key=lambda it: it.code))
+    if all(world.cluster.attempt(f"forget {source} --undo --yes").code for source in SOURCES):
+        world.cluster.run(f"forget {forget_snapshot(world, dice)} --undo --yes")
 
 
 @step()
@@ -137,10 +146,10 @@ def erase_person(world: World, _: Random) -> None:
 @step()
 def revoke_key(world: World, _: Random) -> None:
     cluster, old, new = world.cluster, str(world.cluster.key), f"key-{world.number()}.key"
-    keyrings = [it for host in cluster.hosts if host is not world.victim for it in host.stored("keys/*.keyring")]
-    if keyrings and not keyring_copy(world, old).exists():
-        shutil.copytree(keyrings[0].parent, keyring_copy(world, old))
-    if not keyrings or read_as_thief(world, old) is None:
+    depots = [it for it in repositories_of_busy(world, ask(world, "status")) if it[0] is not world.victim]
+    if depots:
+        shutil.copytree(depots[0][1] / "keys", keyring_copy(world, old), dirs_exist_ok=True)
+    if not any(read_as_thief(world, old, *it) is not None for it in depots):
         raise RefusedError("the key reads nothing before its revocation, so a check would prove nothing")
     cluster.run(f"key rotate {new} --create --key {old} --keyring milan/domain.keyring")
     cluster.key = Path(new)

@@ -16,6 +16,7 @@ min_wal_size = 2MB
 shared_buffers = 16MB
 dynamic_shared_memory_type = mmap
 fsync = off
+jit = off
 autovacuum = off
 """
 PRIMARY_SETTINGS = "wal_level = logical\nmax_slot_wal_keep_size = 256MB\n"
@@ -55,9 +56,35 @@ def url(login: str, database: str, port: int = PRIMARY_PORT) -> str:
     return f"postgres://{login}@{BRIDGE_ADDRESS}:{port}/{database}"
 
 
+class Session:
+    """A `psql` that stays connected, because a new one for each statement would take much of a walk's time."""
+
+    END = "-- end of the answer\n"
+
+    def __init__(self, command: list[str], environment: dict[str, str]) -> None:
+        pipe = subprocess.PIPE
+        self.process = subprocess.Popen(command, env=environment, stdin=pipe, stdout=pipe, stderr=pipe, text=True)
+
+    def run(self, text: str) -> str:
+        assert self.process.stdin is not None
+        assert self.process.stdout is not None
+        print(f"{text};\n\\echo {self.END}", end="", file=self.process.stdin, flush=True)
+        answer = ""
+        while (line := self.process.stdout.readline()) != self.END:
+            if not line:
+                raise RuntimeError(f"{text} failed: {self.close()}")
+            answer += line
+        return answer.strip()
+
+    def close(self) -> str:
+        return self.process.communicate()[1]
+
+
 class Server:
     def __init__(self, programs: Path, directory: Path, clock: Clock, port: int) -> None:
         self.programs, self.clock, self.port = programs, clock, port
+        self.sessions: dict[tuple[str, str], Session] = {}
+        self.lock = threading.RLock()
         self.data, self.log = directory / f"postgresql-{port}", directory / f"postgresql-{port}.log"
         self.tool("initdb", "-D", str(self.data), "-U", "postgres", "-NA", "trust", "-E", "UTF8", "--wal-segsize=1")
         with (self.data / "postgresql.conf").open("a") as file:
@@ -66,21 +93,34 @@ class Server:
         self.start()
         self.sql("postgres", ROLES)
 
-    def tool(self, name: str, *arguments: str, text: str = "") -> str:
-        environment = self.clock.environment | {"PGHOST": BRIDGE_ADDRESS, "PGPORT": str(self.port), "LC_ALL": "C"}
+    @property
+    def environment(self) -> dict[str, str]:
+        settings = {"PGHOST": BRIDGE_ADDRESS, "PGPORT": str(self.port), "PGOPTIONS": "-c client_min_messages=error"}
+        return self.clock.environment | settings | {"LC_ALL": "C"}
+
+    def tool(self, name: str, *arguments: str) -> None:
         command = [str(self.programs / name), *arguments]
-        ran = subprocess.run(command, input=text, env=environment, capture_output=True, text=True, check=False)
+        ran = subprocess.run(command, input="", env=self.environment, capture_output=True, text=True, check=False)
         if ran.returncode:
-            raise RuntimeError(f"{' '.join(command)} failed: {text}\n{ran.stderr}")
-        return ran.stdout.strip()
+            raise RuntimeError(f"{' '.join(command)} failed: {ran.stderr}")
 
     def sql(self, database: str, text: str, login: str = "postgres") -> str:
-        return self.tool("psql", "-XqAt", "-v", "ON_ERROR_STOP=1", "-U", login, "-d", database, text=text)
+        with self.lock:
+            if (database, login) not in self.sessions:
+                command = [str(self.programs / "psql"), "-XqAt", "-v", "ON_ERROR_STOP=1", "-U", login, "-d", database]
+                self.sessions[database, login] = Session(command, self.environment)
+            return self.sessions[database, login].run(text)
+
+    def disconnect(self) -> None:
+        with self.lock:
+            while self.sessions:
+                self.sessions.popitem()[1].close()
 
     def start(self) -> None:
         self.tool("pg_ctl", "-D", str(self.data), "-l", str(self.log), "-w", "start")
 
     def stop(self, mode: str = "fast") -> None:
+        self.disconnect()
         self.tool("pg_ctl", "-D", str(self.data), "-m", mode, "-w", "stop")
 
     def create(self, database: str) -> None:
@@ -88,7 +128,13 @@ class Server:
         self.sql(database, TABLES, "app")
 
     def drop(self, database: str) -> None:
+        self.disconnect()
         self.sql("postgres", f"drop database if exists {database} with (force)")
+
+    def empty(self, database: str) -> None:
+        """Makes room for the next restore, at a fraction of the cost of a new database."""
+        if self.sql("postgres", f"select 1 from pg_database where datname = '{database}'"):
+            self.sql(database, "drop table if exists ci, asset, device, person")
 
     def take_image(self, image: Path) -> None:
         self.stop()

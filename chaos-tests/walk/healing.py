@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from . import runbooks
-from .checks import ask, check_expiry, data_files, is_reported_clear
+from .checks import ask, ask_status, check_expiry, data_files, is_reported_clear
 from .cluster import Host, RefusedError
 from .model import SOURCES, ViolationError
 from .world import World
@@ -73,6 +73,9 @@ def lacks_repair(world: World, file: Path, corrupted: bytes) -> bool:
 def unhealthy(world: World, status: Any) -> list[Any]:
     """The findings, and what else must be true before the next host may fail."""
     problems = [it for it in status["findings"] if it["kind"] not in REPORTS]
+    # An agent without sources is no finding, but the next move needs it.
+    absent = [it["name"] for it in status["agents"] if it["liveness"] != "up" and not it["sources"]]
+    problems += [{"kind": "agent_down", "about": it, "message": "it is not up", "next": ""} for it in absent]
     texts = [f"{it['name']} is {it['part']}" for it in status["members"] if it["part"] != "voter"]
     texts += [
         f"depot {it['name']} is not ready" for it in status["depots"] if it["liveness"] != "up" or it["verifying"]
@@ -94,7 +97,7 @@ def unhealthy(world: World, status: Any) -> list[Any]:
 def await_health(world: World) -> None:
     start = time.monotonic()
     due: dict[tuple[str, str], float] = {}
-    while problems := unhealthy(world, ask(world, f"status {world.key}")):
+    while problems := unhealthy(world, ask_status(world, world.key)):
         now = time.monotonic()
         if now - start > HEALING_SECONDS:
             lines = [f"{it['kind']}: {it['about']}: {it['message']} ({it['next']})" for it in problems]
@@ -115,6 +118,8 @@ def act(world: World, finding: Any) -> None:
     host = next((it for it in cluster.hosts if it.name == name), None)
     if host is not None and "Replace a member" in text and host is world.victim:
         runbooks.replace_member(world, host)
+    elif host is not None and finding["kind"] in ("agent_down", "depot_down"):
+        runbooks.renew_if_locked_out(world, host)
     elif finding["kind"] == "drill_failed":
         with suppress(RefusedError):
             runbooks.drill(world, name)

@@ -17,10 +17,11 @@ from .steps import step
 from .world import World
 
 
-def victim(world: World, dice: Random) -> Host:
+def victim(world: World, dice: Random, hosts: list[Host] | None = None) -> Host:
     """Mostly the host that already has a mishap, so that the two meet."""
-    host = dice.choice(world.cluster.hosts)
-    return afflict(world, world.victim if world.victim and dice.random() < 0.8 else host)
+    hosts = hosts or world.cluster.hosts
+    host = dice.choice(hosts)
+    return afflict(world, world.victim if world.victim and world.victim in hosts and dice.random() < 0.8 else host)
 
 
 def are_all_up(world: World) -> bool:
@@ -112,7 +113,7 @@ def clone_agent(world: World, _: Random) -> None:
 
 
 def stored_file(world: World, dice: Random, pattern: str) -> Path:
-    files = victim(world, dice).stored(pattern)
+    files = victim(world, dice, [it for it in world.cluster.hosts if it.stored(pattern)]).stored(pattern)
     if not files:
         raise RefusedError(f"that depot has no {pattern}")
     world.begin("damage")

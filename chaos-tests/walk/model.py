@@ -86,6 +86,8 @@ class Model:
     doubts: list[tuple[float, float]] = field(default_factory=list)
     # When each snapshot was first listed. The catalog misdates one whose commit meets a step of the clock.
     listed: dict[str, float] = field(default_factory=dict)
+    # What `status` said of the stored data when the listings were last checked.
+    summary: object = None
     daily: int = 30
     # The days that had a complete, protected snapshot of the set.
     set_days: set[int] = field(default_factory=set)

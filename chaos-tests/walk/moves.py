@@ -26,6 +26,7 @@ def declare_standby(world: World) -> None:
 
 def continue_at(world: World, host: Host, since: float, oldest: dict[str, float]) -> None:
     """Checks the new databases, and points the application at them."""
+    world.server.disconnect()
     for source in SOURCES:
         world.application.databases[source] = database = world.database(source, host)
         require_state(world, source, database, (oldest.get(source, 0), float("inf")), f"the move to {host.name}")

@@ -53,6 +53,17 @@ def replace_member(world: World, host: Host) -> None:
     give_new_member(world, host)
 
 
+def renew_if_locked_out(world: World, host: Host) -> None:
+    """See "A host" in docs/operations/access.md."""
+    cluster = world.cluster
+    log = (world.directory / f"{host.name}.log").read_text().rpartition("coordinator member started")[2]
+    if "this host's certificate has expired" in log:
+        cluster.write_token(cluster.persist(f"token --renew {host.name}"))
+        cluster.stop(host)
+        required(cluster.local(host, "join token"))
+        cluster.start(host)
+
+
 def drill(world: World, source: str) -> None:
     world.scratch.drop("drill")
     world.cluster.run(f"drill run {source} --to {url('restore', 'drill', SCRATCH_PORT)} {world.key}")

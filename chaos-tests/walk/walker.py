@@ -82,6 +82,7 @@ def walk(world: World, order: Order, report: Report) -> None:
         name = pairs.choose(possible, pairs.partners(report.done, world.conditions.values()), tried, dice)
         take(world, f"{name}:{dice.randrange(1000)}", report)
     heal(world)
+    world.model.summary = None
     check_all(world, dice)
 
 
