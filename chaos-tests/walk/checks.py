@@ -15,6 +15,7 @@ from .world import World
 
 # How long a read may fail after a mishap, while the cluster notices it and elects a leader.
 OUTAGE_SECONDS = 90
+NO_SUCH_POINT = "SR0127"
 DATA_SUFFIXES = (".pack", ".segment", ".manifest", ".tree")
 
 
@@ -67,11 +68,11 @@ def ask_status(world: World, options: str = "") -> Any:
 
 
 def is_promised(journal: Any, time: float) -> bool:
-    """Whether `status` calls a time recoverable."""
+    """Whether a time is in the window of `status`, and in none of the gaps that it lists."""
     if not journal or not journal["recoverable_from"] or not journal["recoverable_until"]:
         return False
     gaps = [(parse_time(it["from"]), parse_time(it["until"]) if it["until"] else time) for it in journal["gaps"]]
-    first = gaps[0][1] if journal["has_more_gaps"] and gaps else parse_time(journal["recoverable_from"])
+    first = parse_time(journal["recoverable_from"])
     is_in_gap = any(start - TIME_ERROR <= time <= end + TIME_ERROR for start, end in gaps)
     return first + TIME_ERROR <= time <= parse_time(journal["recoverable_until"]) and not is_in_gap
 
@@ -85,7 +86,7 @@ def note_promises(world: World, journals: dict[str, Any]) -> None:
     for source, text in newest.items():
         model.recoverable[source] = max(parse_time(text), model.recoverable.get(source, 0))
     common = min(map(parse_time, newest.values()), default=0)
-    if all(is_promised(journal, common) for journal in journals.values()):
+    if all(is_promised(it, common) and not it["has_more_gaps"] for it in journals.values()):
         model.set_point = max(common, model.set_point or 0)
 
 
@@ -149,10 +150,16 @@ def check_one_promise(world: World, journals: dict[str, Any], dice: Random) -> N
 def check_earlier_point(world: World, source: str, journal: Any, dice: Random) -> bool:
     times = [state.end + 0.5 for state in world.model.histories["busy"].states]
     times = [time for time in times if is_promised(journal, time) and world.model.is_dated(time)]
-    if times:
-        time = Random(dice.random()).choice(times)
-        check_restore(world, source, f"{source} --at {format_time(time)}", (time, time))
-    return bool(times)
+    if not times:
+        return False
+    time = Random(dice.random()).choice(times)
+    selector = f"{source} --at {format_time(time)}"
+    if journal["has_more_gaps"]:
+        plan = world.cluster.attempt(f"restore {selector} --to {target(source)} {world.key} --plan", is_check=True)
+        if NO_SUCH_POINT in plan.err:
+            return False
+    check_restore(world, source, selector, (time, time))
+    return True
 
 
 def list_snapshots(world: World, source: str) -> list[Any]:

@@ -19,6 +19,8 @@ REMEDY_SECONDS = 12
 REPORTS = ("commits_lost", "depot_flapping")
 # The commands in a finding's next step that change something. The others only show details.
 REMEDY = re.compile(r"strongroom ((?:forget|accept|backup|failover discard|schedule run) [^`.,;:()]*)")
+# Findings with these remedies wait for a person's decision, and never heal by themselves.
+DECISION = re.compile(r"strongroom (forget|accept|failover discard)")
 
 
 def afflict(world: World, host: Host) -> Host:
@@ -52,7 +54,7 @@ def heal(world: World) -> None:
         raise ViolationError("remedy", str(refusal)) from None
     world.victim = None
     world.corrupted.clear()
-    world.end("outage", "inactive depot", "paused", "damage", "image")
+    world.end("outage", "inactive depot", "paused", "damage", "image", "earlier member")
     check_expiry(world)
     if "state" not in world.saved:
         runbooks.back_up_state(world)
@@ -104,7 +106,7 @@ def await_health(world: World) -> None:
             raise ViolationError("healing", "\n".join([f"after {HEALING_SECONDS} s:", *lines]))
         for finding in problems:
             key = (finding["kind"], finding["about"])
-            if now >= due.setdefault(key, now + (0 if "forget" in finding["next"] else REMEDY_SECONDS)):
+            if now >= due.setdefault(key, now + (0 if DECISION.search(finding["next"]) else REMEDY_SECONDS)):
                 act(world, finding)
                 # Other findings may have had the same cause.
                 due = {other: max(it, time.monotonic() + 4) for other, it in due.items()}
@@ -116,7 +118,9 @@ def act(world: World, finding: Any) -> None:
     """Follows a finding's next step. None that gives up a snapshot is followed: the walk never loses every copy."""
     cluster, name, text = world.cluster, finding["about"].split(" ")[-1], finding["message"] + finding["next"]
     host = next((it for it in cluster.hosts if it.name == name), None)
-    if host is not None and "Replace a member" in text and host is world.victim:
+    # Any other member that is running must rejoin by itself.
+    was_put_back = finding["kind"] == "member_down" and world.has("earlier member")
+    if host is not None and host is world.victim and ("Replace a member" in text or was_put_back):
         runbooks.replace_member(world, host)
     elif host is not None and finding["kind"] in ("agent_down", "depot_down"):
         runbooks.renew_if_locked_out(world, host)

@@ -81,6 +81,8 @@ class Clock:
             "HOME": str(directory),
             "TMPDIR": str(directory),
             "TZ": "UTC",
+            # Many hosts share the processors, so each gets one, whatever the machine has.
+            "TOKIO_WORKER_THREADS": "1",
         }
 
     def now(self) -> float:

@@ -199,6 +199,8 @@ def take_images(world: World, _: Random) -> None:
             host.process.send_signal(signal.SIGCONT)
     with world.application.lock:
         world.server.take_image(images / "postgresql")
+        for history in world.model.histories.values():
+            history.imaged = history.states[-1]
     world.saved.add("images")
 
 
@@ -240,6 +242,7 @@ def put_back_member(world: World, dice: Random) -> None:
     host = victim(world, dice)
     if has_images(world):
         put_back(world, host, [member_data(host)])
+        world.begin("earlier member")
 
 
 # ---- the database ----
@@ -254,6 +257,8 @@ def put_back_database(world: World, dice: Random) -> None:
         if dice.random() < 0.7:
             world.cluster.note("# other work takes its log beyond the former position")
             world.server.write_log_beyond(position)
+        for history in world.model.histories.values():
+            history.put_back(since)
         world.continue_in_new_database(since)
 
 

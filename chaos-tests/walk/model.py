@@ -39,19 +39,25 @@ class State:
 @dataclass
 class History:
     states: list[State] = field(default_factory=list)
+    # The state in the database's image.
+    imaged: State | None = None
+    # The periods whose commits the database has lost, each with the state that its own log shows for them. An agent
+    # that was away for all of such a period knows no other.
+    lost: list[State] = field(default_factory=list)
 
     def record(self, start: float, end: float, digest: str) -> None:
         self.states.append(State(start, end, digest))
+
+    def put_back(self, now: float) -> None:
+        if self.imaged is not None:
+            self.lost.append(State(self.imaged.start, now, self.imaged.digest))
 
     def between(self, first: float, last: float = float("inf")) -> set[str]:
         """The digests that the database may have had at some time in a period."""
         states = list(self.states)
         replaced = [state.end for state in states[1:]] + [float("inf")]
-        return {
-            state.digest
-            for state, until in zip(states, replaced, strict=True)
-            if state.start <= last + TIME_ERROR and until >= first - TIME_ERROR
-        }
+        lasting = [*zip(states, replaced, strict=True), *((it, it.end) for it in self.lost)]
+        return {it.digest for it, until in lasting if it.start <= last + TIME_ERROR and until >= first - TIME_ERROR}
 
     def describe(self, digest: str, wanted: float) -> str:
         times = [state.end for state in self.states if state.digest == digest]

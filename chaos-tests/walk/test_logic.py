@@ -23,11 +23,7 @@ class Logic(unittest.TestCase):
     def test_only_the_window_outside_its_gaps_is_promised(self):
         gaps = [{"from": format_time(20), "until": format_time(30)}]
         journal = {"recoverable_from": format_time(10), "recoverable_until": format_time(40), "gaps": gaps}
-
-        def promised(has_more_gaps):
-            return [it for it in (5, 15, 25, 35, 45) if is_promised(journal | {"has_more_gaps": has_more_gaps}, it)]
-
-        self.assertEqual((promised(False), promised(True)), ([15, 35], [35]))
+        self.assertEqual([it for it in (5, 15, 25, 35, 45) if is_promised(journal, it)], [15, 35])
 
     def test_shrinking_keeps_only_the_steps_that_matter(self):
         def first_failing(candidates):
