@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use strongroom_core::id::{AgentId, RunId, SourceId};
 use strongroom_core::schedule::{RunState, SourceView};
+use strongroom_core::time::WallTime;
 use strongroom_platform::clock::{Clock, MonotonicTime};
 use strongroom_proto::agents::v1::{SetProgress, SetStep};
 use tokio::sync::watch;
@@ -41,7 +42,7 @@ pub(super) struct Participant {
 /// A group of runs that take their snapshots together, for the sources of one recovery set. Only each set's newest
 /// group is kept.
 struct Capture {
-    /// The id of the run that joined first, which also identifies this group of runs.
+    /// The id of the set's snapshot.
     id: RunId,
     began: MonotonicTime,
     members: Vec<SourceId>,
@@ -93,7 +94,7 @@ impl SetBarriers {
                     && it.arrived.iter().all(|(it, _)| it.source != participant.source)
             };
             if step == SetStep::Ready && captures.get(set).is_none_or(|it| !it.has(participant) && !can_join(it)) {
-                let (id, members) = (participant.run, members_of(set, &forecast));
+                let (id, members) = (capture_id(participant.run, self.clock.wall()), members_of(set, &forecast));
                 captures
                     .insert(set.to_owned(), Capture { id, began: now, members, arrived: Vec::new(), is_open: true });
             }
@@ -113,6 +114,15 @@ impl SetBarriers {
         let members = capture.members.iter().map(|member| member.0.to_vec()).collect();
         Some(SetProgress { is_reached: capture.is_reached(step), id: capture.id.0.to_vec(), members })
     }
+}
+
+/// The id of the capture that a run begins. Run ids repeat after a recovery from older state, and two captures with one
+/// id would be restored as one snapshot of the set.
+fn capture_id(run: RunId, began: WallTime) -> RunId {
+    let mut hasher = blake3::Hasher::new_derive_key("strongroom 2027-01-04 capture of a recovery set");
+    let mut id = [0; RunId::LEN];
+    hasher.update(&run.0).update(&began.0.to_be_bytes()).finalize_xof().fill(&mut id);
+    RunId(id)
 }
 
 /// Returns the sources of a recovery set, in restore order.
