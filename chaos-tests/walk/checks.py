@@ -99,7 +99,9 @@ def restore(world: World, line: str, sources: tuple[str, ...]) -> Result:
             (world.scratch.drop if results else world.scratch.empty)(f"restored_{source}")
         results.append(world.cluster.attempt(f"restore {line} {world.key} --loaders 1 --yes", is_check=True))
         # After a step of the clock, even a depot that is running is out of reach until it has renewed its certificate.
-        return results[-1].code == 0 and (world.has("outage") or " was not read" not in results[-1].err)
+        # One that was put back may need a person for that.
+        may_lack_depot = world.has("outage") or world.has("image")
+        return results[-1].code == 0 and (may_lack_depot or " was not read" not in results[-1].err)
 
     if not holds_within(OUTAGE_SECONDS, is_restored):
         raise ViolationError("restore", str(results[-1]))

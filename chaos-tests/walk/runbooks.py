@@ -92,7 +92,7 @@ def recover_coordinator(world: World) -> None:
     cluster.start(berlin)
     for host in cluster.hosts[1:]:
         give_new_member(world, host)
-    if not holds_within(120, world.has_three_sites):
+    if not holds_within(120, lambda: world.knows_all_members() and world.has_three_sites()):
         raise RefusedError("the recovered cluster does not have its three sites")
 
 

@@ -91,11 +91,14 @@ class World:
             raise RefusedError("the new cluster did not settle")
 
     def has_settled(self) -> bool:
-        """Whether the first host's roles know the other members, and the idle source stores its set's marks."""
-        hosts = self.cluster.hosts
-        journals = {file.parent.name for host in hosts for file in host.stored("journal/*/*.segment")}
+        """Whether the idle source stores its set's marks."""
+        journals = {file.parent.name for host in self.cluster.hosts for file in host.stored("journal/*/*.segment")}
+        return len(journals) == len(SOURCES) and self.knows_all_members()
+
+    def knows_all_members(self) -> bool:
+        """Whether the first host's roles would find the others without their own member. They ask every 30 s."""
         files = [self.cluster.berlin.role(it) / "members" for it in ("agent", "depot")]
-        return len(journals) == len(SOURCES) and all(it.exists() for it in files)
+        return all(it.exists() and len(it.read_text().split()) >= len(self.cluster.hosts) - 1 for it in files)
 
     def has_three_sites(self) -> bool:
         status = self.cluster.query("status")

@@ -15,7 +15,6 @@ use super::{DepotConditions, holders_of, signers_of};
 use crate::state::catalog::damage::{damaged_in, has_confirmed};
 use crate::state::catalog::heads::SnapshotRow;
 use crate::state::catalog::holdings::holdings;
-use crate::state::catalog::pending::PendingSnapshots;
 use crate::state::catalog::residency;
 use crate::state::catalog::retention::tombstones;
 use crate::state::cluster::failover::settings;
@@ -59,18 +58,14 @@ pub fn is_protected_now(
     conditions: &DepotConditions,
 ) -> Result<bool, Unreadable> {
     let is_marked = row.protected_ms.is_some();
-    if !is_marked && rows.get::<PendingSnapshots>(&(row.source, row.facts.sequence))?.is_some() {
-        return Ok(false);
-    }
     let Some(source) = query::source(rows, &row.source)? else { return Ok(false) };
     let residency = residency::read(rows, row.source)?;
     let suffice = |mut holders: BTreeSet<DepotId>| {
         holders.retain(|depot| conditions.of(depot).is_reachable());
         satisfies(rows, &source.terms, &residency, &holders)
     };
-    // The depots' manifest receipts usually suffice, and checking them needs no read of the pack list. If a snapshot
-    // left `PendingSnapshots` without being marked as protected, its pack receipts are no longer tracked, so only
-    // manifest receipts count.
+    // The depots' manifest receipts usually suffice, and checking them needs no read of the pack list. They also count
+    // for a snapshot that was never marked as protected, whose pack receipts may no longer be tracked.
     Ok(suffice(intact(rows, row.source, row.facts.sequence)?)?
         || (is_marked && suffice(snapshot_holders(rows, id, row)?)?))
 }

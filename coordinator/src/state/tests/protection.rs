@@ -202,23 +202,27 @@ fn snapshot_dropped_from_the_full_pending_list_stays_unprotected() {
 }
 
 #[test]
-fn confirmed_manifests_protect_a_snapshot_that_is_no_longer_pending() {
-    let mut world = World::installed();
-    let epoch = world.upload(1, 1);
-    world.done(receipt(1, epoch, 1, &[1]));
-    world.done(commit(1, 1, epoch, 1, packs(&[1], &[])));
-    world.done(commit(1, 1, epoch, 2, packs(&[2], &[1])));
-    // Marking a depot as lost rechecks the source's packs, which drops snapshot 1 from the list of snapshots that wait
-    // for copies.
-    world.done(set_depot(3, DepotState::Active, DepotState::Lost));
-    world.done(receipt(1, epoch, 2, &[1]));
-    let shown = [1, 2].map(|depot| {
-        let packs = vec![manifest_entry(source_id(1), 1).0];
-        world.done(RegisterReceipt { packs, ..receipt(1, epoch, depot, &[99]) });
-        let (rows, id) = (world.machine.rows(), snapshot_id(1, 1));
-        placement::is_protected(rows, &id, &query::snapshot(rows, &id).unwrap().unwrap()).unwrap()
-    });
-    assert_eq!((shown, is_protected(&world, 1)), ([false, true], false));
+fn confirmed_manifests_protect_a_snapshot_whether_it_is_still_pending_or_not() {
+    for is_pending in [false, true] {
+        let mut world = World::installed();
+        let epoch = world.upload(1, 1);
+        world.done(receipt(1, epoch, 1, &[1]));
+        world.done(commit(1, 1, epoch, 1, packs(&[1], &[])));
+        world.done(commit(1, 1, epoch, 2, packs(&[2], &[1])));
+        if !is_pending {
+            // Marking a depot as lost rechecks the source's packs, which drops snapshot 1 from the list of snapshots
+            // that wait for copies.
+            world.done(set_depot(3, DepotState::Active, DepotState::Lost));
+            world.done(receipt(1, epoch, 2, &[1]));
+        }
+        let shown = [1, 2].map(|depot| {
+            let packs = vec![manifest_entry(source_id(1), 1).0];
+            world.done(RegisterReceipt { packs, ..receipt(1, epoch, depot, &[99]) });
+            let (rows, id) = (world.machine.rows(), snapshot_id(1, 1));
+            placement::is_protected(rows, &id, &query::snapshot(rows, &id).unwrap().unwrap()).unwrap()
+        });
+        assert_eq!((shown, is_protected(&world, 1)), ([false, true], false));
+    }
 }
 
 #[test]
