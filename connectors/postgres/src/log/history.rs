@@ -20,7 +20,7 @@ use crate::endpoint::Endpoint;
 use crate::place::{self, Place};
 use crate::session::Session;
 
-const REWOUND: &str = "the server was reset to an earlier state";
+pub(super) const REWOUND: &str = "the server was reset to an earlier state";
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The part of the WAL that readers of one slot have seen.

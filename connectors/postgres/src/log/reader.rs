@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use strongroom_connector::log::{Bookmark, CATALOG_KEY, FollowOptions, LogReader};
+use strongroom_connector::server_clock::ServerClock;
 use strongroom_connector::source::SourceError;
 use strongroom_core::time::{MonotonicTime, WallTime};
 use strongroom_journal::{Change, Commit, Coverage, Entry, Gap, Mark, Operation, Position, TransactionId, Visibility};
 use strongroom_platform::clock::{Clock as _, SystemClock};
 use tokio_postgres::types::PgLsn;
 
-use super::history::{Seen, Server};
+use super::history::{REWOUND, Seen, Server};
 use super::location::Location;
 use super::monitor::{Accepted, Monitor, check_settings};
 use super::replication::{Event, Stream};
@@ -82,6 +83,8 @@ pub(super) struct Reader {
     tables: Tables,
     encoder: ChangeEncoder,
     base: Visibility,
+    /// The server's time just after the base snapshot's view was opened, if the server has restarted since.
+    base_time: Option<WallTime>,
     /// Every transaction that was committed before this position has been read.
     position: Position,
     seen: Seen,
@@ -109,6 +112,8 @@ impl Reader {
         let confirmed =
             require_history(Server { session: &mut session, endpoint, slot: &name, place: &place }, options, bookmark)?;
         let base = Visibility::of(&options.base).ok_or_else(no_position)?;
+        let has_restarted = options.base.get(place::STARTED).is_some_and(|started| *started != place.started);
+        let base_time = ServerClock::reported_time(&options.base).filter(|_| has_restarted);
         let stamp = options.base.get(stamp::CATALOG).cloned().unwrap_or_default();
         let recorded = options.base.get(CATALOG_KEY).and_then(|it| serde_json::from_str(it).ok());
         let shape = recorded.map_or_else(|| unchanged_shape(&mut session, &stamp), Ok)?;
@@ -126,6 +131,7 @@ impl Reader {
             tables,
             encoder,
             base,
+            base_time,
             position,
             seen: Seen::of(bookmark).unwrap_or(Seen::starting_at(position)),
             transaction: None,
@@ -293,6 +299,11 @@ impl Reader {
         let (id, time) = (TransactionId::Xid(open.xid), commit.time);
         if let Some(gap) = open.gap {
             return self.end(WallTime(time.0 - 1), gap.at(id));
+        }
+        // A server that was put back to before the snapshot uses its transaction ids again. If this database had no
+        // commit in between, nothing else shows that.
+        if open.is_in_base && self.base_time.is_some_and(|base| time > base) {
+            return Err(Gap::log_lost(REWOUND).into());
         }
         self.entries.extend(open.has_changes.then_some(Entry::Commit(commit)));
         self.reach(commit.position, open.has_rows.then_some(time));

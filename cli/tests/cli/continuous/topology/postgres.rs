@@ -142,6 +142,31 @@ fn a_database_that_is_put_back_is_not_mixed_with_its_later_history() {
 }
 
 #[test]
+fn an_idle_database_that_is_put_back_loses_no_commit_with_a_reused_id() {
+    for database in Database::postgres("an_idle_database_that_is_put_back_loses_no_commit_with_a_reused_id", SCRIPT) {
+        let mut it = Continuous::up(database);
+        server(&it).stop("fast");
+        server(&it).save_image();
+        server(&it).resume();
+        server(&it)
+            .psql("postgres", "DO $$ BEGIN FOR n IN 1..200 LOOP PERFORM txid_current(); COMMIT; END LOOP; END $$");
+        it.run("backup cmdb").done();
+        it.sync();
+
+        it.running.take().unwrap().terminate();
+        server(&it).stop("immediate");
+        server(&it).revert_to_image();
+        server(&it).resume();
+        server(&it).psql("postgres", "SELECT pg_switch_wal(); CREATE TABLE beyond_the_journal ()");
+        insert(server(&it), "instead");
+        it.running = Some(Running::again(&it.place));
+        it.sync();
+        assert_eq!(names_at(&it, server(&it), "latest"), "first instead");
+        assert_prints(&it.run("log cmdb"), &["reset to an earlier state"]);
+    }
+}
+
+#[test]
 fn the_journal_follows_a_cutover_and_leaves_no_slot() {
     for database in Database::postgres("the_journal_follows_a_cutover_and_leaves_no_slot", SCRIPT) {
         let (it, standby) = with_standby(database);
