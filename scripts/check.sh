@@ -66,6 +66,11 @@ readonly OUT_OF_TIME=75
 
 # Steps that have found faults which no other test covers.
 readonly GATE_WALK='take-images:1 backup:1 restart:1 put-back-agent:1 clone-agent:1 fail-over:1'
+readonly SLOW_WALKS=(
+    --replay 'take-images:1 months-pass:1 put-back-agent:1'
+    --replay 'take-images:1 months-pass:1 put-back-depot:21'
+    --replay 'backup-set:1 recover-coordinator:1 backup-set:1'
+)
 
 readonly UPGRADED_RELEASES=(6ac7e277 fd952a69)
 
@@ -220,7 +225,8 @@ part_unattended() {
 part_walk() {
     finish_installing
     run_step "release build" cargo build --release --locked || return
-    check "long walks" walk release --seeds 1-60 --steps 100 --jobs $(($(nproc) * 2))
+    check "walks that found faults" walk release "${SLOW_WALKS[@]}"
+    check "long walks" walk release --seeds 1-92 --steps 60 --jobs $(($(nproc) * 4))
 }
 
 # Builds a release's program without its optimisation settings, which would take much longer.

@@ -255,6 +255,9 @@ def check_retention(world: World) -> None:
     days: dict[int, bool] = {}
     for it in ask(world, f"set ls app {world.key}")[0]["snapshots"]:
         if it["complete"]:
+            members = [member["snapshot"] for member in it["members"]]
+            if model.set_snapshots.setdefault(it["id"], members) != members:
+                raise ViolationError("set", f"the snapshot {it['id']} of the set has other members than before")
             day = int(parse_time(it["window"]["lo"]) // DAY)
             is_protected = all(listed.get(member["snapshot"], {}).get("protected") for member in it["members"])
             days[day] = days.get(day, False) or is_protected

@@ -95,6 +95,8 @@ class Model:
     # What `status` said of the stored data when the listings were last checked.
     summary: object = None
     daily: int = 30
+    # The members' snapshots in each complete snapshot of the set.
+    set_snapshots: dict[str, list[str]] = field(default_factory=dict)
     # The days that had a complete, protected snapshot of the set.
     set_days: set[int] = field(default_factory=set)
 

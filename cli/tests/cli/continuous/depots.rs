@@ -63,6 +63,28 @@ fn slow_a_corrupt_segment_is_repaired_from_the_other_depot() {
 }
 
 #[test]
+fn a_point_is_read_from_the_other_depot_if_its_base_is_corrupt() {
+    for database in Database::postgres("a_point_is_read_from_the_other_depot_if_its_base_is_corrupt", SCRIPT) {
+        let it = Continuous::cluster(database);
+        it.database.commit("INSERT INTO device VALUES (1)");
+        it.sync();
+        // Either depot may be the one that is read first.
+        for depot in ["d1", "d2"] {
+            let packs = files_below(&it.site.as_ref().unwrap().depot_of(depot, "cmdb").join("packs"));
+            let intact: Vec<_> = packs.iter().map(|pack| std::fs::read(pack).unwrap()).collect();
+            for (pack, bytes) in packs.iter().zip(&intact) {
+                std::fs::write(pack, bytes.iter().map(|byte| !byte).collect::<Vec<_>>()).unwrap();
+            }
+            it.run(&format!("restore cmdb --at latest --to {}", it.database.url(depot))).done();
+            assert_eq!(it.database.query(depot, "SELECT id FROM device").trim(), "1");
+            it.run("verify --read-data");
+            let is_repaired = |(pack, bytes)| std::fs::read(pack).is_ok_and(|now| now == bytes);
+            wait_for(&it.place, "the repair", || packs.iter().zip(intact.clone()).all(is_repaired));
+        }
+    }
+}
+
+#[test]
 fn slow_an_absorbed_interval_outlives_its_segments_and_erasure_leaves_none() {
     for database in Database::postgres("an_absorbed_interval_outlives_its_segments_and_erasure_leaves_none", SCRIPT) {
         let mut it = Continuous::up(database);

@@ -5,6 +5,7 @@
 
 pub(crate) mod agent_cache;
 pub mod catalog;
+mod fallback;
 pub mod journal;
 mod point;
 pub(crate) mod segments;
@@ -250,8 +251,11 @@ impl SelectedSnapshot {
     }
 
     /// Opens the snapshot or the point that a selector names in an open repository.
-    pub fn select(client: &Client, reader: SnapshotReader, selector: &str) -> Result<Self, Failure> {
-        let snapshot = reader.snapshot(client, selector)?;
+    pub fn select(client: &Client, mut reader: SnapshotReader, selector: &str) -> Result<Self, Failure> {
+        let snapshot = reader.snapshot(client, selector).or_else(|failure| {
+            reader = reader.after_damage(client, selector, failure)?;
+            reader.snapshot(client, selector)
+        })?;
         note_erasures(client, &snapshot);
         let source = reader.manifests().name(snapshot.manifest.head().source);
         Ok(Self { snapshot, source, may_switch_depot: false, reader })

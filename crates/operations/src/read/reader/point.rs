@@ -65,6 +65,16 @@ impl SnapshotReader {
 impl SelectedSnapshot {
     /// Moves to the last point in this snapshot's interval of the journal, if it has one.
     pub fn advance(&mut self, client: &Client) -> Result<(), Failure> {
+        self.advance_in_this_copy(client).or_else(|failure| {
+            let id = self.head().snapshot.to_string();
+            let reader = self.reader.after_damage(client, &id, failure)?;
+            self.snapshot = reader.snapshot(client, &id)?;
+            self.reader = reader;
+            self.advance_in_this_copy(client)
+        })
+    }
+
+    fn advance_in_this_copy(&mut self, client: &Client) -> Result<(), Failure> {
         let head = self.snapshot.manifest.head();
         let progress = Arc::default();
         let _tracker = client.track(Operation::Query, format!("replaying the journal of {}", self.source), &progress);
