@@ -91,7 +91,7 @@ def note_promises(world: World, journals: dict[str, Any]) -> None:
 
 
 def restore(world: World, line: str, sources: tuple[str, ...]) -> Result:
-    results = []
+    results: list[Result] = []
 
     def is_restored() -> bool:
         for source in sources:

@@ -21,6 +21,16 @@ def call(*command: str) -> None:
     subprocess.run(command, check=True, stdin=subprocess.DEVNULL)
 
 
+def isolate_shared_memory(directory: Path) -> None:
+    """libfaketime leaves files in /dev/shm that are named by process ids, and would break its other users."""
+    descriptor = os.open(directory, os.O_PATH)
+    call("mount", "--types", "tmpfs", "tmpfs", "/dev/shm")
+    if not directory.exists():
+        directory.mkdir(parents=True)
+        call("mount", "--no-canonicalize", "--bind", f"/proc/{os.getpid()}/fd/{descriptor}", str(directory))
+    os.close(descriptor)
+
+
 def create_bridge() -> None:
     call("ip", "link", "set", "lo", "up")
     call("ip", "link", "add", "bridge0", "type", "bridge")
@@ -77,7 +87,6 @@ class Clock:
             "FAKETIME_TIMESTAMP_FILE": str(self.file),
             "FAKETIME_CACHE_DURATION": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-            "FAKETIME_DISABLE_SHM": "1",
             "HOME": str(directory),
             "TMPDIR": str(directory),
             "TZ": "UTC",

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from .cluster import Cluster, Host, RefusedError, holds_within, required
 from .database import PRIMARY_PORT, PROFILE, SCRATCH_PORT, Application, Server, url
-from .machines import Clock, create_bridge
+from .machines import Clock, create_bridge, isolate_shared_memory
 from .model import OMITTED_SECRET, SOURCES, WINDOW_DAYS, Model
 
 POLICY = "--continuous --jurisdictions DE,FR,IT --copies 2 --regions 2"
@@ -14,6 +14,7 @@ class World:
     """Three hosts, a database server and its application. Create it inside the walk's namespaces."""
 
     def __init__(self, program: Path, postgresql: Path, directory: Path) -> None:
+        isolate_shared_memory(directory)
         create_bridge()
         self.directory, self.clock, self.model = directory, Clock(directory), Model()
         self.cluster = Cluster(program, directory, self.clock)
