@@ -16,6 +16,7 @@ use strongroom_connector::log::{Bookmark, CATALOG_KEY};
 use strongroom_connector::source::Finding;
 use strongroom_connector::view_time;
 use strongroom_core::contract::BackupPolicy;
+use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::{AbsorbedJournal, JournalCheck, ManifestBody};
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::Disk;
@@ -28,6 +29,7 @@ use super::interval::Interval;
 use super::state::{Base, State};
 use super::store::{Offer, Store};
 use crate::daemon::job::{JobContext, JobError, JobOptions};
+use crate::spool::{SpoolPosition, spooled_snapshot};
 
 /// How long a backup waits for the log follower to catch up: `OPEN_TIMEOUT` before opening the consistent view, and
 /// `CLOSE_TIMEOUT` after reading the source.
@@ -43,6 +45,8 @@ pub(in crate::daemon) struct SnapshotJournal<'a> {
     store: Option<Store<'a>>,
     /// The log follower's saved state from before the backup opened its consistent view.
     before: State,
+    /// The snapshot that this backup follows.
+    parent: Option<SnapshotId>,
     closed: OnceCell<(Interval, Bookmark)>,
     catalog: OnceCell<String>,
 }
@@ -57,7 +61,10 @@ impl<'a> SnapshotJournal<'a> {
         let store = store_of(context, options);
         let (mut before, _) = store.as_ref().and_then(|store| store.load().ok()).unwrap_or_default();
         before.slot.take_if(|slot| slot.url != source.facts.url);
-        Self { control, cancel, store, before, closed: OnceCell::new(), catalog: OnceCell::new() }
+        let (disk, id) = (context.folder.disk().as_ref(), source.facts.id);
+        let position = store.as_ref().and_then(|_| SpoolPosition::read(disk, id).ok());
+        let parent = position.and_then(|it| spooled_snapshot(disk, id, it.newest));
+        Self { control, cancel, store, before, parent, closed: OnceCell::new(), catalog: OnceCell::new() }
     }
 
     pub(in crate::daemon) const fn needs_full_scan(&self) -> bool {
@@ -113,7 +120,10 @@ impl OpenJournal for SnapshotJournal<'_> {
         let opened = view_time::of(&body.source_position).map(|it| corrected(it, &body.clock).hi);
         let started = WallTime(body.clock.wall?.0.saturating_add(body.clock.offset_us.unwrap_or_default()));
         let time = opened.unwrap_or(started);
-        let report = report(previous, body.journal().as_ref(), time);
+        // An interval on another base, such as one that `readopt` discarded, shows nothing about the depots' journal.
+        let absorbed = body.journal();
+        let interval = previous.filter(|it| absorbed.is_some() || Some(it.base.snapshot) == self.parent);
+        let report = report(interval, absorbed.as_ref(), time);
         let report = IntervalReport { breaches: self.control.lock().recovery.breaches.spans(), ..report };
         let Some(slot) = self.before.slot.clone() else { return previous.map(|_| report) };
         let base = Base {
