@@ -60,15 +60,15 @@ def heal(world: World) -> None:
         runbooks.back_up_state(world)
 
 
-def lacks_repair(world: World, file: Path, corrupted: bytes) -> bool:
-    """Whether a file is still corrupt, although it is needed: neither a surplus copy nor an absorbed segment."""
+def lacks_repair(world: World, file: Path, corrupted: bytes | None) -> bool:
+    """Whether a file is still damaged, although it is needed: neither a surplus copy nor an absorbed segment."""
     hosts, source = world.cluster.hosts, file.parent.name
     manifests = [it.stem for host in hosts for it in host.stored(f"manifests/{source}/*.manifest")]
     if file.suffix == ".segment" and not file.name.startswith(max(manifests, default="")):
         return False
     with suppress(FileNotFoundError):
         copies = [it for host in hosts for it in host.stored("/".join(file.parts[-3:])) if it != file]
-        return file.read_bytes() == corrupted and len(copies) == 1
+        return (file.read_bytes() if file.exists() else None) == corrupted and len(copies) == 1
     return False
 
 
@@ -85,7 +85,7 @@ def unhealthy(world: World, status: Any) -> list[Any]:
     for source in status["sources"]:
         if (journal := source.get("journal")) and journal["state"] != "following":
             texts.append(f"the journal of {source['name']} is {journal['state']}: {journal['reason']}")
-    texts += [f"{file} is still corrupt" for file, it in world.corrupted.items() if lacks_repair(world, file, it)]
+    texts += [f"{file} is still damaged" for file, it in world.corrupted.items() if lacks_repair(world, file, it)]
     if not problems and not texts:
         for source in SOURCES:
             snapshots = ask(world, f"snapshots {source}")

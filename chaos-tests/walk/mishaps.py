@@ -154,7 +154,9 @@ def corrupt_segment(world: World, dice: Random) -> None:
 
 @step()
 def lose_file(world: World, dice: Random) -> None:
-    delete(world, stored_file(world, dice, dice.choice(["packs/*/*.pack", "manifests/*/*.manifest", "keys/*.keyring"])))
+    file = stored_file(world, dice, dice.choice(["packs/*/*.pack", "manifests/*/*.manifest", "keys/*.keyring"]))
+    delete(world, file)
+    world.corrupted[file] = None
 
 
 def while_stopped(world: World, host: Host) -> bool:

@@ -28,8 +28,8 @@ class World:
         self.conditions: dict[str, str] = {}
         # What earlier steps have saved for later ones: `images` of the directories, and a `state` backup.
         self.saved: set[str] = set()
-        # The files that were corrupted since the cluster was last healthy, with what they contain now.
-        self.corrupted: dict[Path, bytes] = {}
+        # The files that were damaged since the cluster was last healthy, with what they contain now, if anything.
+        self.corrupted: dict[Path, bytes | None] = {}
         self.kind = ""
         self.counter = 0
         for source in SOURCES:
