@@ -16,7 +16,7 @@ HEALING_SECONDS = 300
 # How long a finding may heal by itself before the operator acts, and how long an action may take to work.
 REMEDY_SECONDS = 12
 # These findings report a past event, and end after an hour or a day of running time.
-REPORTS = ("commits_lost", "depot_flapping")
+REPORTS = ("commits_lost", "depot_flapping", "uploads_refused")
 # The commands in a finding's next step that change something. The others only show details.
 REMEDY = re.compile(r"strongroom ((?:forget|accept|backup|failover discard|schedule run) [^`.,;:()]*)")
 # Findings with these remedies wait for a person's decision, and never heal by themselves.
