@@ -26,6 +26,12 @@ pub(super) struct Sample {
     pub(super) end: Position,
 }
 
+impl Sample {
+    const fn is_lagging(&self) -> bool {
+        self.time.0.abs_diff(self.complete.0) > LAG_US_MAX
+    }
+}
+
 /// Converts a time of this host to the server's clock.
 pub(super) const fn on_server(clock: ServerClock, host_time: WallTime) -> WallTime {
     WallTime(host_time.0.saturating_add(clock.ahead_us))
@@ -34,7 +40,7 @@ pub(super) const fn on_server(clock: ServerClock, host_time: WallTime) -> WallTi
 /// What is known about commit times at the reader's position.
 pub(super) struct CommitTimes {
     pub(super) sample: Sample,
-    /// The end of the log when the reader connected.
+    /// The end of the log when the reader connected, or when the replica caught up after a lag.
     backlog_end: Position,
     /// Neither the open transaction nor a later one was committed before this time.
     earliest: WallTime,
@@ -51,6 +57,14 @@ impl CommitTimes {
     pub(super) const fn new(sample: Sample, view_requested: WallTime, base_time: WallTime) -> Self {
         let earliest = on_server(sample.clock, view_requested);
         Self { sample, backlog_end: sample.end, earliest, open: (earliest, 0), reported: base_time, error_us: 0 }
+    }
+
+    /// Takes a newer sample. What a replica has applied since it was last seen lagging is a backlog.
+    pub(super) const fn resample(&mut self, sample: Sample) {
+        if self.sample.is_lagging() {
+            self.backlog_end = sample.end;
+        }
+        self.sample = sample;
     }
 
     /// Dates a transaction by its first event, which ends at `position` and arrived at `arrived` by this host's clock.
@@ -77,8 +91,8 @@ impl CommitTimes {
                 }
                 .min(seen);
                 let end_of_second = WallTime(earliest.0 - earliest.0 % SECOND_US + SECOND_US - 1);
-                let is_lagging = self.sample.time.0.abs_diff(self.sample.complete.0) > LAG_US_MAX;
-                let time = if position <= self.backlog_end || is_lagging { end_of_second.min(seen) } else { seen };
+                let is_backlog = position <= self.backlog_end || self.sample.is_lagging();
+                let time = if is_backlog { end_of_second.min(seen) } else { seen };
                 (earliest, (time, time.0.abs_diff(earliest.0).max(time.0.abs_diff(latest.0))))
             }
         };
@@ -138,12 +152,12 @@ mod tests {
                 let committed = now + pause;
                 now = committed + delay;
                 if is_sampled_first {
-                    times.sample = sample(now, position);
+                    times.resample(sample(now, position));
                 }
                 times.begin(logged(committed - duration), Position(position), on_host(now));
                 prop_assert!(times.before_open().0 < committed);
                 let time = times.commit().0;
-                times.sample = sample(now, position);
+                times.resample(sample(now, position));
                 let error = times.mark(WallTime(now)).cast_signed();
                 prop_assert!((time - error..=time).contains(&committed) && error <= pause + delay);
             }
@@ -158,6 +172,20 @@ mod tests {
         times.begin(LoggedTime::SecondOnPrimary(WallTime(committed)), Position(1), on_host(now));
         assert_eq!(times.commit().0 / SECOND_US, 60);
         assert_eq!(times.mark(lagging.complete), now.abs_diff(committed + SECOND_US - 1));
+    }
+
+    #[test]
+    fn a_replica_that_catches_up_during_a_sample_keeps_the_primarys_second() {
+        let (committed, now) = (60 * SECOND_US, 3600 * SECOND_US);
+        let lagging = Sample { complete: WallTime(committed - SECOND_US), ..sample(now, 0) };
+        let mut times = CommitTimes::new(lagging, on_host(now), WallTime(now));
+        times.resample(sample(now + SECOND_US, 1));
+        let dated = [1, 2].map(|position| {
+            let arrived = on_host(now + 2 * SECOND_US);
+            times.begin(LoggedTime::SecondOnPrimary(WallTime(committed)), Position(position), arrived);
+            times.commit().0 / SECOND_US
+        });
+        assert_eq!(dated, [60, 3602]);
     }
 
     #[test]

@@ -183,7 +183,8 @@ impl LogReader for BinlogReader {
                 if sample.complete < sample.time {
                     sample.complete = sample.complete.max(self.times.sample.complete).min(sample.time);
                 }
-                (self.times.sample, self.is_mark_requested) = (sample, true);
+                self.times.resample(sample);
+                self.is_mark_requested = true;
             }
         }
         Ok(())
