@@ -120,9 +120,10 @@ impl OpenJournal for SnapshotJournal<'_> {
         let opened = view_time::of(&body.source_position).map(|it| corrected(it, &body.clock).hi);
         let started = WallTime(body.clock.wall?.0.saturating_add(body.clock.offset_us.unwrap_or_default()));
         let time = opened.unwrap_or(started);
-        // An interval on another base, such as one that `readopt` discarded, shows nothing about the depots' journal.
+        // A forked interval, or one on a base that `readopt` discarded, shows nothing about the depots' journal.
         let absorbed = body.journal();
-        let interval = previous.filter(|it| absorbed.is_some() || Some(it.base.snapshot) == self.parent);
+        let is_in_depots = |it: &Interval| !it.is_forked && Some(it.base.snapshot) == self.parent;
+        let interval = previous.filter(|it| absorbed.is_some() || is_in_depots(it));
         let report = report(interval, absorbed.as_ref(), time);
         let report = IntervalReport { breaches: self.control.lock().recovery.breaches.spans(), ..report };
         let Some(slot) = self.before.slot.clone() else { return previous.map(|_| report) };
