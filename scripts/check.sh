@@ -70,6 +70,7 @@ readonly SLOW_WALKS=(
     --replay 'take-images:1 months-pass:1 put-back-agent:1'
     --replay 'take-images:1 months-pass:1 put-back-depot:21'
     --replay 'backup-set:1 recover-coordinator:1 backup-set:1'
+    --replay 'take-images:1 backup:1 crash:21 put-back-depot:21 drain-depot:1 end-outage:1 backup:1 heal-all:1'
 )
 
 readonly UPGRADED_RELEASES=(6ac7e277 fd952a69)

@@ -8,10 +8,11 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1::{HeartbeatReply, HeartbeatRequest, Verification, heartbeat_reply};
 
 use super::DepotService;
+use crate::server::failure::refused;
 use crate::server::requests::{ask, fixed, system_request};
 use crate::state::cluster::session::OpenSession;
 use crate::state::registry::depots::{DepotState, SetDepotState};
-use crate::state::{Request, Sequence, retention};
+use crate::state::{Refusal, Request, ResourceKind, Sequence, retention};
 
 impl DepotService {
     pub(super) async fn heartbeat(
@@ -19,7 +20,7 @@ impl DepotService {
         peer: &PeerIdentity,
         beat: HeartbeatRequest,
     ) -> Result<HeartbeatReply, Failure> {
-        self.registered(peer).await?;
+        let state = self.registered(peer).await?.state;
         let interval_ms = u32::try_from(HEARTBEAT_INTERVAL.as_millis()).unwrap_or(u32::MAX);
         let result = Some(heartbeat_reply::Result::IntervalMs(interval_ms));
         let settings = self.engine.inspect(|member| retention::settings(member.machine().rows())).await;
@@ -41,7 +42,8 @@ impl DepotService {
             Verification::Passed => false,
             Verification::Failed => {
                 let session = ClientSession(fixed(&beat.failure_id, "the id of a failed verification")?);
-                self.invalidate_receipts(depot, session).await.is_err()
+                // A draining depot stays unverified until the operator activates it.
+                state == DepotState::Draining || self.invalidate_receipts(depot, session).await.is_err()
             }
         };
         liveness.set_verified(depot, !needs_verification);
@@ -50,13 +52,18 @@ impl DepotService {
 
     /// Invalidates an active depot's receipts, by marking the depot as lost and then as active again. The depot then
     /// signs new receipts for the packs that it can read in full. `session` makes the two steps idempotent on a retry.
-    /// A depot that is not active is left to the operator.
+    ///
+    /// A step is rejected if the operator has marked the depot as lost or activated it, which has the same effect. The
+    /// session would repeat that rejection for ever, so it is no error.
     async fn invalidate_receipts(&self, depot: DepotId, session: ClientSession) -> Result<(), Failure> {
         ask(&self.engine, system_request(OpenSession { session }.into())).await?;
         let steps = [(DepotState::Active, DepotState::Lost), (DepotState::Lost, DepotState::Active)];
         for (sequence, (from, to)) in (1..).zip(steps) {
             let request = system_request(SetDepotState { depot, from, to }.into());
-            ask(&self.engine, Request { session: Some((session, Sequence(sequence))), ..request }).await?;
+            match ask(&self.engine, Request { session: Some((session, Sequence(sequence))), ..request }).await {
+                Err(failure) if failure == refused(&Refusal::Changed(ResourceKind::Depot)) => return Ok(()),
+                answer => drop(answer?),
+            }
         }
         tracing::warn!(%depot, "a depot returned without data that it had confirmed: its copies are rebuilt");
         Ok(())
