@@ -90,7 +90,7 @@ def note_promises(world: World, journals: dict[str, Any]) -> None:
         model.set_point = max(common, model.set_point or 0)
 
 
-def restore(world: World, line: str, sources: tuple[str, ...]) -> Result:
+def restore(world: World, line: str, sources: tuple[str, ...], may_lack_point: bool = False) -> Result:
     results: list[Result] = []
 
     def is_restored() -> bool:
@@ -98,6 +98,8 @@ def restore(world: World, line: str, sources: tuple[str, ...]) -> Result:
             # Only after a failure does the restore create the database.
             (world.scratch.drop if results else world.scratch.empty)(f"restored_{source}")
         results.append(world.cluster.attempt(f"restore {line} {world.key} --loaders 1 --yes", is_check=True))
+        if may_lack_point and NO_SUCH_POINT in results[-1].err:
+            return True
         # After a step of the clock, even a depot that is running is out of reach until it has renewed its certificate.
         # One that was put back may need a person for that.
         may_lack_depot = world.has("outage") or world.has("image")
@@ -155,13 +157,11 @@ def check_earlier_point(world: World, source: str, journal: Any, dice: Random) -
     if not times:
         return False
     time = Random(dice.random()).choice(times)
-    selector = f"{source} --at {format_time(time)}"
-    if journal["has_more_gaps"]:
-        plan = world.cluster.attempt(f"restore {selector} --to {target(source)} {world.key} --plan", is_check=True)
-        if NO_SUCH_POINT in plan.err:
-            return False
-    check_restore(world, source, selector, (time, time))
-    return True
+    line = f"{source} --at {format_time(time)} --to {target(source)}"
+    result = restore(world, line, (source,), may_lack_point=journal["has_more_gaps"])
+    if result.code == 0:
+        require_state(world, source, f"restored_{source}", (time, time), f"`{result.line}`")
+    return result.code == 0
 
 
 def list_snapshots(world: World, source: str) -> list[Any]:
