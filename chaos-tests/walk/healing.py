@@ -88,7 +88,7 @@ def unhealthy(world: World, status: Any) -> list[Any]:
     texts += [f"{file} is still damaged" for file, it in world.corrupted.items() if lacks_repair(world, file, it)]
     if not problems and not texts:
         for source in SOURCES:
-            snapshots = ask(world, f"snapshots {source}")
+            snapshots = [it for it in ask(world, f"snapshots {source}") if it["snapshot"] not in world.model.discarded]
             texts += [f"snapshot {it['sequence']} of {source} lacks copies" for it in snapshots if not it["protected"]]
         for host in (it for it in world.cluster.hosts if it.country == world.model.forbidden):
             if not is_reported_clear(world) or any(it.is_file() for it in data_files(host)):
@@ -115,7 +115,7 @@ def await_health(world: World) -> None:
 
 
 def act(world: World, finding: Any) -> None:
-    """Follows a finding's next step. None that gives up a snapshot is followed: the walk never loses every copy."""
+    """Follows a finding's next step. None that gives up a stored snapshot is followed."""
     cluster, name, text = world.cluster, finding["about"].split(" ")[-1], finding["message"] + finding["next"]
     host = next((it for it in cluster.hosts if it.name == name), None)
     # Any other member that is running must rejoin by itself.
@@ -132,6 +132,8 @@ def act(world: World, finding: Any) -> None:
     elif (command := REMEDY.search(finding["next"])) and "--damaged" not in command[1]:
         line = command[1].strip()
         if line.startswith("failover"):
+            # The catalog still lists a snapshot whose agent was lost between its commit and the manifest's upload.
+            world.model.discarded |= {it["snapshot"] for it in ask(world, f"snapshots {name}") if not it["places"]}
             cluster.attempt(f"{line} {world.at_standby} --yes", world.standby)
         else:
             cluster.attempt(line if line.startswith(("backup", "schedule")) else f"{line} --yes")

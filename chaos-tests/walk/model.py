@@ -92,6 +92,8 @@ class Model:
     doubts: list[tuple[float, float]] = field(default_factory=list)
     # When each snapshot was first listed. The catalog misdates one whose commit meets a step of the clock.
     listed: dict[str, float] = field(default_factory=dict)
+    # The snapshots that never reached a depot, and that the operator discarded after a failover.
+    discarded: set[str] = field(default_factory=set)
     # What `status` said of the stored data when the listings were last checked.
     summary: object = None
     daily: int = 30
