@@ -241,6 +241,7 @@ def recover_coordinator(world: World, _: Random) -> None:
     model = world.model
     model.loosen_dates()
     model.recoverable.clear()
+    model.before_recovery = {it["snapshot"] for source in SOURCES for it in ask(world, f"snapshots {source}")}
     runbooks.recover_coordinator(world)
     world.saved.discard("state")
     # A recovery keeps the stricter rule, so the operator repeats what was loosened since the backup.
@@ -248,11 +249,15 @@ def recover_coordinator(world: World, _: Random) -> None:
         for depot in ask(world, f"policy explain {source}")["depots"]:
             if not depot["allowed"] and depot["jurisdiction"] != model.forbidden:
                 world.cluster.insist_on(f"source set {source} --forbidden {model.forbidden or 'none'} --yes")
+    for it in ask(world, "hold ls"):
+        if it["hold"] not in model.holds:
+            world.cluster.insist_on(f"hold release {it['hold']} --reason walk --yes")
     for depot in ask(world, "status")["depots"]:
         if depot["state"] != "active":
             world.cluster.insist_on(f"depot activate {depot['name']} --yes")
     world.begin("paused")
     heal(world)
+    model.before_recovery = None
 
 
 @step(lambda world: world.victim or world.has("paused"))

@@ -114,6 +114,12 @@ def await_health(world: World) -> None:
         time.sleep(2)
 
 
+def were_deleted(world: World, source: str) -> bool:
+    """Whether the damaged snapshots are only in a recovered catalog, and were deleted after its backup."""
+    damaged = {it["snapshot"] for it in ask(world, f"snapshots {source}") if it["damaged"]}
+    return world.model.before_recovery is not None and not damaged & world.model.before_recovery
+
+
 def act(world: World, finding: Any) -> None:
     """Follows a finding's next step. None that gives up a stored snapshot is followed."""
     cluster, name, text = world.cluster, finding["about"].split(" ")[-1], finding["message"] + finding["next"]
@@ -129,7 +135,7 @@ def act(world: World, finding: Any) -> None:
             runbooks.drill(world, name)
     elif "readopt" in text:
         runbooks.readopt(world, name)
-    elif (command := REMEDY.search(finding["next"])) and "--damaged" not in command[1]:
+    elif (command := REMEDY.search(finding["next"])) and ("--damaged" not in command[1] or were_deleted(world, name)):
         line = command[1].strip()
         if line.startswith("failover"):
             # The catalog still lists a snapshot whose agent was lost between its commit and the manifest's upload.

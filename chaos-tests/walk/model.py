@@ -94,6 +94,8 @@ class Model:
     listed: dict[str, float] = field(default_factory=dict)
     # The snapshots that never reached a depot, and that the operator discarded after a failover.
     discarded: set[str] = field(default_factory=set)
+    # During a recovery of the coordinator, the snapshots that were listed just before.
+    before_recovery: set[str] | None = None
     # What `status` said of the stored data when the listings were last checked.
     summary: object = None
     daily: int = 30
