@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use strongroom_core::error::Code;
-use strongroom_core::id::{SourceId, UploadId};
+use strongroom_core::id::{SnapshotId, SourceId, UploadId};
 use strongroom_core::time::{MonotonicTime, WallTime};
 use strongroom_core::upload::{FrameHead, Opening, ToAgent, ToDepot};
 use strongroom_host::chain_of;
@@ -26,7 +26,7 @@ use strongroom_proto::depots::v1::JournalTip;
 use strongroom_proto::uploads::read_frame;
 use tokio::io::AsyncWriteExt as _;
 
-use super::arrivals::{Budget, bytes_of};
+use super::arrivals::{Budget, bytes_of, verify_manifest};
 use super::collection::locked;
 use super::counters::Counters;
 use super::key_updates::{read_revision, rewrite};
@@ -58,6 +58,8 @@ struct JournalState {
     /// The newest journal position that this process has stored: the sequence number of the base snapshot, and the time
     /// up to which the journal reaches.
     tip: Option<(u64, WallTime)>,
+    /// The last base snapshot that the stored manifests did not contradict.
+    checked_base: Option<SnapshotId>,
     /// The keyring revision that a journal connection last applied to the source's stored keyring.
     key_revision: u64,
     /// The segments that the scrub has found corrupt.
@@ -258,13 +260,27 @@ impl SegmentStore {
             tracing::warn!(%source, %name, "a corrupt journal segment is replaced with an intact copy");
             backend.repair_segment(source, name, bytes)?;
         }
+        let is_in_history = locked(&self.state).checked_base == Some(name.base) || !self.has_other_base(name);
         let mut state = locked(&self.state);
         state.corrupt.remove(&name);
-        state.tip = state.tip.max(head.until.map(|until| (name.base_sequence, until)));
+        if is_in_history {
+            state.checked_base = Some(name.base);
+            state.tip = state.tip.max(head.until.map(|until| (name.base_sequence, until)));
+        }
         if let Some(usage) = &mut state.usage {
             usage.segments += len;
         }
         Ok(())
+    }
+
+    /// Whether another snapshot has the sequence number of a segment's base. An agent that was put back takes such
+    /// snapshots, which are never committed, so their segments restore nothing.
+    fn has_other_base(&self, name: SegmentName) -> bool {
+        let (source, sequence) = (self.source, name.base_sequence);
+        self.depot.backend().read_manifest(source, sequence).is_ok_and(|bytes| {
+            verify_manifest(&self.welcome.signers(), (source, sequence), &bytes)
+                .is_ok_and(|manifest| manifest.head().snapshot != name.base)
+        })
     }
 
     /// Reserves space for a journal segment, under the same limits as for packs. The coordinator does not count

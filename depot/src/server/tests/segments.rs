@@ -46,6 +46,15 @@ async fn segments_are_stored_once_repaired_and_read_over_the_network() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_segment_of_another_snapshot_with_a_stored_number_is_no_tip() {
+    let (world, server) = uploaded_world().await;
+    assert_eq!(put(&server, &world.domain.segments(1, 1)[0]).await, Ok(()));
+    assert_eq!(server.journal_tips(), []);
+    assert_eq!(put(&server, &world.domain.segments(2, 1)[0]).await, Ok(()));
+    assert_eq!(server.journal_tips()[0].base, 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn segments_pass_the_checks_of_packs() {
     let mut world = World::new(1, 100);
     let chain = world.domain.segments(1, 2);
