@@ -62,8 +62,8 @@ impl DepotService {
             let request = system_request(SetDepotState { depot, from, to }.into());
             match ask(&self.engine, Request { session: Some((session, Sequence(sequence))), ..request }).await {
                 Err(failure) if failure == refused(&Refusal::Changed(ResourceKind::Depot)) => return Ok(()),
-                answer => drop(answer?),
-            }
+                answer => answer?,
+            };
         }
         tracing::warn!(%depot, "a depot returned without data that it had confirmed: its copies are rebuilt");
         Ok(())
