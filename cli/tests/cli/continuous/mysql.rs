@@ -188,6 +188,8 @@ fn slow_a_snapshot_of_a_stopped_or_delayed_replica_is_no_recovery_point() {
             SystemClock.wall()
         };
 
+        // The first snapshot alone can satisfy `Room::up`, before the journal has a mark.
+        room.sync();
         pair.pause();
         let committed = insert("a");
         room.wait_until_stalled("replication is stopped");

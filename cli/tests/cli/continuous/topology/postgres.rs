@@ -173,8 +173,7 @@ fn an_idle_database_that_is_put_back_loses_no_commit_with_a_reused_id() {
 fn the_gap_after_an_agent_is_put_back_begins_where_the_depots_journal_ends() {
     for database in Database::postgres("the_gap_after_an_agent_is_put_back_begins_where_the_journal_ends", SCRIPT) {
         let mut it = Continuous::up(database);
-        let folders =
-            ["up/agent", "cache", "spool", "state/agent"].map(|name| (it.place.room().join(name), it.place.path(name)));
+        let folders = ["cache", "spool", "state/agent"].map(|name| (it.place.room().join(name), it.place.path(name)));
         it.running.take().unwrap().terminate();
         for (folder, image) in &folders {
             copy_dir(folder, image);
@@ -197,6 +196,12 @@ fn the_gap_after_an_agent_is_put_back_begins_where_the_depots_journal_ends() {
         server(&it).resume();
         insert(server(&it), "instead");
         it.running = Some(Running::again(&it.place));
+        // The snapshot that the agent requests would wait for a minute.
+        let status = || it.run("status --json").documents().into_iter().next();
+        wait_for(&it.place, "the gap", || {
+            status().is_some_and(|status| status["sources"][0]["journal"]["gaps"][0].is_object())
+        });
+        it.run("backup cmdb").done();
         it.sync();
         let gap = &it.json("status")["sources"][0]["journal"]["gaps"][0];
         assert!(WallTime::parse(gap["from"].as_str().unwrap()).unwrap() < stopped, "{gap}");
