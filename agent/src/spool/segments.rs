@@ -36,10 +36,14 @@ pub(super) fn unconfirmed(disk: &dyn Disk, source: SourceId) -> Result<Vec<Segme
     if !disk.exists(&directory)? {
         return Ok(Vec::new());
     }
-    let saved = disk.read_if_there(&format!("{directory}/{CONFIRMED}"), 1_024)?.unwrap_or_default();
-    let confirmed = SegmentName::parse(&String::from_utf8_lossy(&saved));
+    let confirmed = read_confirmed(disk, source)?;
     let files = disk.list(&directory)?.into_iter().filter(|it| it.len > 0);
     Ok(files.filter_map(|it| SegmentName::parse(&it.name)).filter(|it| Some(*it) > confirmed).collect())
+}
+
+fn read_confirmed(disk: &dyn Disk, source: SourceId) -> Result<Option<SegmentName>, DiskError> {
+    let saved = disk.read_if_there(&format!("{}/{CONFIRMED}", directory(source)), 1_024)?.unwrap_or_default();
+    Ok(SegmentName::parse(&String::from_utf8_lossy(&saved)))
 }
 
 fn directory(source: SourceId) -> String {
@@ -57,12 +61,21 @@ struct Spooled {
     /// this segment.
     caught_up_before: Option<MonotonicTime>,
     signed_by: BTreeSet<DepotId>,
+    /// Whether all depots had signed for this segment before the spool was opened.
+    was_confirmed: bool,
 }
 
 impl Spooled {
     /// Whether a depot that lists this segment with a size has it. It lists a corrupt one as empty.
     fn is_stored_as(&self, listed_bytes: Option<&u64>) -> bool {
         listed_bytes.is_some_and(|bytes| *bytes > 0 && (self.bytes == 0 || self.bytes == *bytes))
+    }
+
+    /// Whether a depot's listing is enough to confirm this segment. A listing has only names and sizes, and an agent
+    /// that was put back can write another segment with the same name and size. A segment that was never confirmed is
+    /// therefore sent, and the depot compares the contents.
+    fn trusts_listing_of(&self, depot: DepotId) -> bool {
+        self.was_confirmed || self.bytes == 0 || self.signed_by.contains(&depot)
     }
 }
 
@@ -98,9 +111,14 @@ impl SpooledJournal {
             return Ok(journal);
         }
         clear_temporaries(disk, &directory)?;
+        // Without this record, the segments are only sent again.
+        let confirmed = read_confirmed(disk, source).unwrap_or_default();
         for file in disk.list(&directory)? {
-            let spooled = Spooled { bytes: file.len, caught_up_before: None, signed_by: BTreeSet::new() };
-            journal.segments.extend(SegmentName::parse(&file.name).map(|name| (name, spooled)));
+            let Some(name) = SegmentName::parse(&file.name) else { continue };
+            let was_confirmed = Some(name) <= confirmed;
+            let spooled =
+                Spooled { bytes: file.len, caught_up_before: None, signed_by: BTreeSet::new(), was_confirmed };
+            journal.segments.insert(name, spooled);
         }
         journal.take_before(source, delivered).iter().try_for_each(|(path, _)| disk.remove(path))?;
         Ok(journal)
@@ -248,7 +266,12 @@ impl SegmentSpool {
             return Err(failed("failed to write a journal segment to the spool", error));
         }
         self.with(|journal| {
-            let spooled = Spooled { bytes, caught_up_before: journal.caught_up, signed_by: BTreeSet::new() };
+            let spooled = Spooled {
+                bytes,
+                caught_up_before: journal.caught_up,
+                signed_by: BTreeSet::new(),
+                was_confirmed: false,
+            };
             journal.segments.insert(name, spooled);
             journal.confirmed.take_if(|confirmed| *confirmed >= name);
             journal.changes.send_replace(());
@@ -357,13 +380,13 @@ impl SegmentSpool {
         })
     }
 
-    /// Records that a depot holds exactly the segments in its signed listing, whatever receipts it sent earlier.
+    /// Records that a depot holds only segments in its signed listing, whatever receipts it sent earlier.
     pub(crate) fn note_listed(&self, depot: DepotId, listed: &[StoredSegment]) {
         let sizes = sizes_of(listed);
         self.with(|journal| {
             journal.confirmed = None;
             for (name, spooled) in &mut journal.segments {
-                if spooled.is_stored_as(sizes.get(name)) {
+                if spooled.is_stored_as(sizes.get(name)) && spooled.trusts_listing_of(depot) {
                     spooled.signed_by.insert(depot);
                 } else {
                     spooled.signed_by.remove(&depot);

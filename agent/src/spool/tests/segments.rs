@@ -1,6 +1,7 @@
 //! The journal counts as confirmed only as far as every depot has signed for it.
 
 use strongroom_core::id::{DepotId, HeadHash};
+use strongroom_host::segments::StoredSegment;
 use strongroom_journal::segment::{SegmentHead, SegmentKeys};
 use strongroom_platform::clock::MonotonicTime;
 
@@ -34,6 +35,31 @@ fn at(seconds: u64) -> MonotonicTime {
     MonotonicTime::ORIGIN.plus(Duration::from_secs(seconds))
 }
 
+fn sign(segments: &SegmentSpool, depot: DepotId, stored: &[StoredSegment]) {
+    for segment in stored {
+        segments.note_signed(depot, segment.name);
+    }
+}
+
+#[test]
+fn a_listing_confirms_only_segments_that_were_confirmed_before_a_restart() {
+    let disk = SimDisk::from_seed(1);
+    let (_, segments) = open_spool(&disk, LIMITS.bytes_max);
+    (1..=2).for_each(|number| segments.put(&segment(1, number)).unwrap());
+    segments.set_route([A], None);
+    sign(&segments, A, &segments.unsigned(A)[..1]);
+    segments.progress();
+
+    let (_, segments) = open_spool(&disk, LIMITS.bytes_max);
+    segments.put(&segment(1, 3)).unwrap();
+    let all = segments.unsigned(A);
+    segments.note_listed(A, &all);
+    assert_eq!(segments.unsigned(A), all[1..]);
+    sign(&segments, A, &all[1..]);
+    segments.note_listed(A, &all);
+    assert_eq!(segments.unsigned(A), []);
+}
+
 #[test]
 fn progress_stops_before_the_first_segment_that_a_depot_lacks() {
     let (spool, segments) = open_spool(&SimDisk::from_seed(1), LIMITS.bytes_max);
@@ -44,8 +70,8 @@ fn progress_stops_before_the_first_segment_that_a_depot_lacks() {
     assert_eq!(segments.progress().confirmed_until(), None);
     segments.set_route([A, B], None);
     let all = segments.unsigned(A);
-    segments.note_listed(A, &all);
-    segments.note_listed(B, &[all[0], all[2]]);
+    sign(&segments, A, &all);
+    sign(&segments, B, &[all[0], all[2]]);
     assert_eq!(segments.progress().depots, [(A, Some(at(3))), (B, Some(at(1)))]);
     segments.note_signed(B, all[1].name);
     segments.note_caught_up(at(9));
@@ -64,7 +90,7 @@ fn confirmed_segments_are_missing_again_for_a_new_depot_and_a_page_shows_a_loss(
     (1..=3).for_each(|number| segments.put(&segment(1, number)).unwrap());
     segments.set_route([A], None);
     let all = segments.unsigned(A);
-    segments.note_listed(A, &all);
+    sign(&segments, A, &all);
     assert_eq!(segments.progress().waiting_bytes, 0);
     assert!(segments.matches_receipts(A, all[0].name, Some(all[1].name), &all[1..2]));
     assert!(!segments.matches_receipts(A, all[0].name, None, &all[1..2]));
@@ -83,7 +109,7 @@ fn only_confirmed_segments_are_evicted_and_a_new_depot_is_known_to_lack_them() {
     }
     assert_eq!(segments.put(&segment(1, 3)).unwrap_err().code, Code::SpoolFull);
     put_pack(&spool, 1, 100).unwrap();
-    segments.note_listed(A, &segments.unsigned(A));
+    sign(&segments, A, &segments.unsigned(A));
     segments.put(&segment(1, 3)).unwrap();
 
     let (spool, segments) = open_spool(&disk, 4 * size);

@@ -1,5 +1,8 @@
 //! One event at a time, on PostgreSQL.
 
+use strongroom_core::time::WallTime;
+use strongroom_platform::clock::{Clock as _, SystemClock};
+use strongroom_testkit::copy_dir::copy_dir;
 use strongroom_testkit::postgres::Cluster;
 
 use super::lost_commits;
@@ -163,6 +166,46 @@ fn an_idle_database_that_is_put_back_loses_no_commit_with_a_reused_id() {
         it.sync();
         assert_eq!(names_at(&it, server(&it), "latest"), "first instead");
         assert_prints(&it.run("log cmdb"), &["reset to an earlier state"]);
+    }
+}
+
+#[test]
+fn the_gap_after_an_agent_is_put_back_begins_where_the_depots_journal_ends() {
+    for database in Database::postgres("the_gap_after_an_agent_is_put_back_begins_where_the_journal_ends", SCRIPT) {
+        let mut it = Continuous::up(database);
+        let folders = ["cache", "spool", "state/agent"].map(|name| (it.place.room().join(name), it.place.path(name)));
+        it.running.take().unwrap().terminate();
+        for (folder, image) in &folders {
+            copy_dir(folder, image);
+        }
+        server(&it).stop("fast");
+        server(&it).save_image();
+        server(&it).resume();
+        it.running = Some(Running::again(&it.place));
+        insert(server(&it), "undone");
+        it.sync();
+
+        it.running.take().unwrap().terminate();
+        let stopped = SystemClock.wall();
+        for (folder, image) in &folders {
+            std::fs::remove_dir_all(folder).unwrap();
+            copy_dir(image, folder);
+        }
+        server(&it).stop("immediate");
+        server(&it).revert_to_image();
+        server(&it).resume();
+        insert(server(&it), "instead");
+        it.running = Some(Running::again(&it.place));
+        // The snapshot that the agent requests would wait for a minute.
+        let status = || it.run("status --json").documents().into_iter().next();
+        wait_for(&it.place, "the gap", || {
+            status().is_some_and(|status| status["sources"][0]["journal"]["gaps"][0].is_object())
+        });
+        it.run("backup cmdb").done();
+        it.sync();
+        let gap = &it.json("status")["sources"][0]["journal"]["gaps"][0];
+        assert!(WallTime::parse(gap["from"].as_str().unwrap()).unwrap() < stopped, "{gap}");
+        assert_eq!(names_at(&it, server(&it), "latest"), "first instead");
     }
 }
 
