@@ -232,8 +232,9 @@ impl Server {
             Ok((Inventory { locked_until, ..inventory }, outcome.map(drop)))
         });
         let (inventory, outcome): (Inventory, Result<(), Refusal>) = looked.await?;
-        let is_news =
-            if directive.is_listed { directive.is_due || (removes && outcome.is_ok()) } else { !inventory.is_empty() };
+        // After a recovery, the coordinator may list a copy that is gone already, and refuse its release.
+        let is_removed = removes && (outcome.is_ok() || inventory.is_empty());
+        let is_news = if directive.is_listed { directive.is_due || is_removed } else { !inventory.is_empty() };
         if is_news {
             let signed = inventory.sign(&self.site.key, self.site.id, source, directive.revision);
             let signed = signed.map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
