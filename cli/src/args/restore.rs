@@ -9,8 +9,8 @@ use strongroom_model::failure::Failure;
 
 use super::{ExportFormat, Stored};
 
-/// The options that a restore by tier does not take.
-const NOT_BY_TIER: [&str; 15] = [
+/// The options that neither a restore by tier nor a delta restore takes.
+const SELECTIONS_AND_MASKS: [&str; 15] = [
     "set",
     "undo",
     "classes",
@@ -74,6 +74,13 @@ pub(crate) struct Restore {
         conflicts_with_all = ["classes", "records", "undo"]
     )]
     pub(crate) over: bool,
+    /// Make an existing SQL database equal to the snapshot by writing only the records that differ
+    #[arg(
+        long,
+        conflicts_with_all = SELECTIONS_AND_MASKS,
+        conflicts_with_all = ["over", "tier", "after_tier", "strict", "accept_differences", "ignore_app_version"]
+    )]
+    pub(crate) delta: bool,
     /// Do not ask for confirmation
     #[arg(long, short, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
@@ -93,10 +100,10 @@ pub(crate) struct Restore {
     #[arg(long, env = "STRONGROOM_CROSS_ENVIRONMENT")]
     pub(crate) cross_environment: bool,
     /// Restore only the classes up to this tier of the profile, and those that they need; the others stay empty
-    #[arg(long, value_name = "N", value_parser = tier, conflicts_with_all = NOT_BY_TIER)]
+    #[arg(long, value_name = "N", value_parser = tier, conflicts_with_all = SELECTIONS_AND_MASKS)]
     pub(crate) tier: Option<Tier>,
     /// Add the classes that --tier N left empty, and keep all changes that were made since
-    #[arg(long, value_name = "N", value_parser = tier, conflicts_with_all = NOT_BY_TIER, conflicts_with_all = ["over", "loaders"])]
+    #[arg(long, value_name = "N", value_parser = tier, conflicts_with_all = SELECTIONS_AND_MASKS, conflicts_with_all = ["over", "loaders"])]
     pub(crate) after_tier: Option<Tier>,
     /// Restore only this class, into the existing database; may be repeated
     #[arg(long = "class", value_name = "CLASS", env = "STRONGROOM_CLASS", conflicts_with = "undo")]
@@ -153,7 +160,7 @@ impl Restore {
         let Self { choices, masking, .. } = self;
         let switches = [
             (self.plan, "--plan"),
-            (self.over, "--replace"),
+            (self.over || self.delta, "--replace"),
             (self.yes, "--yes"),
             (choices.no_owner, "--no-owner"),
             (choices.no_privileges, "--no-privileges"),

@@ -2,6 +2,7 @@
 //!
 //! The plan is made and shown first. What overwrites or deletes something asks, unless `--yes`.
 
+mod delta;
 pub(crate) mod document;
 mod hooks;
 mod login;
@@ -65,6 +66,9 @@ fn dispatch(options: &Restore, app: &App, is_whole: bool) -> Result<Exit, Failur
         if let Some((option, _)) = partial.iter().find(|(_, is_given)| *is_given) {
             let what = format!("{option} applies only to restores of records and classes");
             return Err(Failure::new(Code::Usage, what).advise("Select what to restore with --record or --class."));
+        }
+        if options.delta {
+            return delta::run(options, app);
         }
         if let Some(name) = &options.set {
             return set::run(options, app, name);

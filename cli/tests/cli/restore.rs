@@ -1,5 +1,6 @@
 //! How whole restores end: equal, incomplete, or refused. The engine's own tools judge the result.
 
+mod delta;
 mod read_back;
 mod sequences;
 mod server_updates;

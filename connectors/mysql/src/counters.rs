@@ -1,6 +1,7 @@
 //! Reads `AUTO_INCREMENT` counters and MariaDB's sequences, and keeps a restore from moving them back.
 
-use strongroom_connector::source::SourceError;
+use strongroom_connector::delta::unfinished;
+use strongroom_connector::source::{Finding, SourceError};
 use strongroom_connector::target::KeptSequences;
 use strongroom_core::error::Code;
 
@@ -67,6 +68,30 @@ pub(crate) fn inherit(session: &mut Session, database: &str, definitions: &mut D
         }
     }
     Ok(())
+}
+
+/// Advances the counters of a database that are behind the snapshot's. Returns those that the server refused.
+pub(crate) fn catch_up(
+    session: &mut Session,
+    database: &str,
+    definitions: &Definitions,
+) -> Result<Vec<Finding>, SourceError> {
+    let mut findings = Vec::new();
+    for table in catalog::list(session, database)? {
+        let Some(next) = definitions.counters.get(&table.name).and_then(|it| it.parse::<i128>().ok()) else { continue };
+        let name = quote::qualified(database, &table.name);
+        let sql = if table.kind == TableKind::Sequence {
+            // The server ignores a value that would move a sequence back.
+            format!("DO SETVAL({name}, {next}, 0);")
+        } else if auto_increment(session, database, &table.name)? < next {
+            format!("ALTER TABLE {name} AUTO_INCREMENT = {next};")
+        } else {
+            continue;
+        };
+        let subject = format!("counter of {}", table.name);
+        findings.extend(session.attempt(&sql)?.map(|reason| unfinished(&subject, &reason, &sql)));
+    }
+    Ok(findings)
 }
 
 fn advance_counter(

@@ -9,6 +9,7 @@ mod accounts;
 pub(crate) mod adapt;
 mod compare;
 mod definers;
+mod delta;
 pub(crate) mod dialect;
 mod insertion;
 mod load;
@@ -23,6 +24,7 @@ mod survey;
 mod swap;
 mod tables;
 
+use strongroom_connector::delta::DeltaTarget;
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_connector::target::{Load, LoadPlan, Target};
 
@@ -72,5 +74,9 @@ impl Target for MysqlTarget {
     fn begin(&self, plan: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError> {
         let (session, prepared) = self.prepare(plan)?;
         Ok(Box::new(load::MysqlLoad::begin(session, &self.endpoint, &self.options, prepared, plan)?))
+    }
+
+    fn deltas(&self) -> Option<&dyn DeltaTarget> {
+        Some(self)
     }
 }

@@ -23,6 +23,7 @@ mod compare;
 mod contents;
 mod create_table;
 mod ddl;
+mod delta;
 mod finish;
 mod keywords;
 mod large_objects;
@@ -58,6 +59,7 @@ pub(crate) mod undrop;
 pub(crate) use compare::is_about_access;
 pub use ddl::{Entry as DdlEntry, entries as ddl_entries};
 pub use script::ScriptFrame;
+use strongroom_connector::delta::DeltaTarget;
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_connector::target::{ClassReader, Load, LoadPlan, Target};
 
@@ -108,5 +110,9 @@ impl Target for PostgresTarget {
     fn begin(&self, plan: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError> {
         let server = self.server()?;
         Ok(Box::new(prepare::begin(&server, &self.options, plan::check(&server, plan)?, plan)?))
+    }
+
+    fn deltas(&self) -> Option<&dyn DeltaTarget> {
+        Some(self)
     }
 }

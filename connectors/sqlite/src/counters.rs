@@ -35,6 +35,13 @@ pub(crate) fn keep_ahead(restored: &Connection, replaced: &Path) -> rusqlite::Re
     Ok(kept)
 }
 
+/// Advances the counters of a database to those in `stored`.
+pub(crate) fn catch_up(connection: &Connection, stored: &Connection) -> rusqlite::Result<()> {
+    let mut statement = stored.prepare("SELECT DISTINCT name FROM main.sqlite_sequence")?;
+    let tables = statement.query_map([], |row| row.get(0))?.collect::<Result<Vec<String>, _>>()?;
+    tables.iter().try_for_each(|table| advance(connection, table, counter(stored, table)?).map(drop))
+}
+
 fn advance(connection: &Connection, table: &str, issued: i64) -> rusqlite::Result<bool> {
     if issued <= counter(connection, table)? {
         return Ok(false);

@@ -34,6 +34,7 @@ mod connect;
 mod connector;
 mod copy;
 mod counters;
+mod delta;
 mod export;
 mod consistent_view;
 mod omission;

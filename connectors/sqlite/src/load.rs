@@ -273,7 +273,7 @@ fn prepare(connection: &Connection, pragmas: &Pragmas) -> rusqlite::Result<()> {
 }
 
 /// Sets the counters of AUTOINCREMENT. The table that holds them comes into being with the first table that needs it.
-fn restore_sequences(connection: &Connection, sql: &str) -> rusqlite::Result<()> {
+pub(super) fn restore_sequences(connection: &Connection, sql: &str) -> rusqlite::Result<()> {
     let is_there = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence')";
     if !connection.query_row(is_there, [], |row| row.get::<_, bool>(0))? {
         connection.execute_batch(

@@ -5,8 +5,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use strongroom_connector::delta::DeltaTarget;
 use strongroom_connector::source::{Finding, Severity, SourceError};
-use strongroom_connector::target::{Load, LoadPlan, Target};
+use strongroom_connector::target::{Load, LoadPlan, RestoreOptions, Target};
 use strongroom_core::error::Code;
 use strongroom_platform::clock::Clock;
 
@@ -19,8 +20,8 @@ use super::staging::{Staging, io_failed};
 
 /// A place for a restored database.
 pub struct SqliteTarget {
-    location: SqliteLocation,
-    clock: Arc<dyn Clock>,
+    pub(super) location: SqliteLocation,
+    pub(super) clock: Arc<dyn Clock>,
 }
 
 impl SqliteTarget {
@@ -34,6 +35,14 @@ impl SqliteTarget {
         Ok(Self::new(SqliteLocation::parse(url)?, clock))
     }
 
+    pub(super) fn refuse_access_options(&self, options: RestoreOptions) -> Result<(), SourceError> {
+        if options.no_owner || options.no_privileges {
+            let error = SourceError::engine(Code::Usage, self.location.shown(), "SQLite has no owners or privileges");
+            return Err(error.advise("Omit --no-owner and --no-privileges."));
+        }
+        Ok(())
+    }
+
     /// What lies there, if the restore may go there.
     fn permitted(&self, plan: &LoadPlan<'_>) -> Result<(PathBuf, Occupancy), SourceError> {
         if plan.facts.engine != "sqlite" {
@@ -41,10 +50,7 @@ impl SqliteTarget {
             let error = SourceError::engine(Code::Usage, self.location.shown(), message);
             return Err(error.advise("Set --to to a target of the same type as the snapshot's source."));
         }
-        if plan.options.no_owner || plan.options.no_privileges {
-            let error = SourceError::engine(Code::Usage, self.location.shown(), "SQLite has no owners or privileges");
-            return Err(error.advise("Omit --no-owner and --no-privileges."));
-        }
+        self.refuse_access_options(plan.options)?;
         let (path, occupancy) = examine(&self.location)?;
         if matches!(occupancy, Occupancy::Holds | Occupancy::Damaged) && !plan.over {
             return Err(SourceError::engine(Code::TargetNotEmpty, shown(&path), "the file exists and contains data"));
@@ -90,6 +96,10 @@ impl Target for SqliteTarget {
         }
         let load = SqliteLoad::create(path, occupancy, staging, plan, Arc::clone(&self.clock))?;
         Ok(Box::new(load))
+    }
+
+    fn deltas(&self) -> Option<&dyn DeltaTarget> {
+        Some(self)
     }
 }
 

@@ -83,6 +83,21 @@ impl Fingerprint {
     }
 }
 
+/// PostgreSQL prints `x IN (…)` on a `varchar` with one cast of the array, and after a restore with one for each item.
+#[doc(hidden)]
+pub fn with_item_casts(text: &str) -> String {
+    const ITEM: &str = "::character varying";
+    let (mut out, mut rest) = (Vec::new(), text);
+    while let Some((head, tail)) = rest.split_once(&format!("{ITEM}])::text[]"))
+        && let Some((head, items)) = head.rsplit_once("(ARRAY[")
+    {
+        let items = items.replace(&format!("{ITEM}, "), &format!("{ITEM})::text, ("));
+        out.push(format!("{head}ARRAY[({items}{ITEM})::text]"));
+        rest = tail;
+    }
+    out.concat() + rest
+}
+
 /// Releases up to 0.3.0 stored PostgreSQL's internal column option `pg_attver`, which differs in every database.
 fn without_column_stamp(definition: &str) -> Option<String> {
     const OPTIONS: &str = ", \"options\": [";

@@ -22,6 +22,8 @@ pub mod log;
 pub mod target;
 pub mod live;
 #[doc(hidden)]
+pub mod delta;
+#[doc(hidden)]
 pub mod keyless;
 #[doc(hidden)]
 pub mod undrop;

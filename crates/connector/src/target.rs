@@ -14,6 +14,7 @@ use strongroom_core::record::ClassSchema;
 use crate::assigned_ids::IdLogSlot;
 use crate::caveat::Caveat;
 use crate::comparison::Comparison;
+use crate::delta::DeltaTarget;
 use crate::journal::{JournalEntry, Journals};
 pub use crate::source::{FeedRecord, FeedVisitor};
 use crate::source::{Finding, NativeBlob, Severity, Source, SourceError, SourceMetadata};
@@ -184,6 +185,12 @@ pub trait Target: Send + Sync {
 
     /// The way to restore in place. If there is one, [`Self::begin`] is not called.
     fn upserts(&self) -> Option<&dyn UpsertTarget> {
+        None
+    }
+
+    /// The way to write only the records that differ, if there is one.
+    #[doc(hidden)]
+    fn deltas(&self) -> Option<&dyn DeltaTarget> {
         None
     }
 }

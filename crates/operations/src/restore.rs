@@ -3,6 +3,8 @@
 pub mod after_restore;
 mod audit;
 mod conflict_labels;
+#[doc(hidden)]
+pub mod delta;
 mod environment;
 pub mod freeze;
 pub mod full;

@@ -48,6 +48,10 @@ fn slow_an_erased_record_is_masked_at_every_point() {
             let names = restored(&it, &format!("restore cmdb --before {point}"), database, &["Verified"]);
             assert!(names.len() > 1 && !names.contains("planted"), "{names}");
         }
+        it.database.query("late", "UPDATE device SET name = 'planted' WHERE id = 2");
+        let names =
+            restored(&it, &format!("restore cmdb --before {deletion} --delta --yes"), "late", &["1 overwritten"]);
+        assert!(!names.contains("planted"), "{names}");
         let logged =
             |record: &str| it.json(&format!("log cmdb --record {record}"))["transactions"].as_array().unwrap().len();
         assert_eq!((logged("device:2"), logged("device:name=planted")), (3, 0));
@@ -71,6 +75,7 @@ fn slow_every_reader_opens_the_same_point() {
         let caveats = ["not checked", "cache: from the base snapshot", "±", "Verified"];
         assert_eq!(restored(&it, &format!("restore {at}"), "at", &caveats), "ab");
         assert_eq!(restored(&it, &format!("restore cmdb@{time}"), "snapshot", &["--at latest"]), "a");
+        assert_eq!(restored(&it, &format!("restore {at} --delta"), "snapshot", &["1 created", "Verified"]), "ab");
         assert_eq!(restored(&it, &format!("restore {before} --from-agent room/up/agent"), "cached", &[]), "ab");
         assert_eq!(restored(&it, RESCUE, "rescued", &["last point found"]), "ac");
         std::fs::write(it.place.path("mask.toml"), MASK).unwrap();

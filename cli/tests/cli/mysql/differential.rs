@@ -106,5 +106,10 @@ fn slow_nautobot_is_recognised_and_restores_as_mysqldump_restores_it() {
         let whole = protected.place.json(&["backup", "cmdb", "--profile", "none"]);
         whole["snapshot"].as_str().unwrap().clone_into(&mut protected.snapshot);
         assert_as_mysqldump(&protected);
+        let url = server.url("from_delta");
+        protected.place.run(&["restore", &protected.snapshot, "--to", &url]).done();
+        server.query("from_delta", "DELETE FROM django_migrations; UPDATE dcim_interface SET description = 'moved'");
+        let delta = protected.place.run(&["restore", &protected.snapshot, "--to", &url, "--delta", "--yes"]);
+        assert_prints(&delta.done(), &["Undo it with", "Verified"]);
     }
 }

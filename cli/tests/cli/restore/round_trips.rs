@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_testkit::corpora::{nautobot, netbox, sample};
 use strongroom_testkit::postgres::{Cluster, clusters};
 
-use crate::harness::Place;
+use crate::harness::{Place, Ran};
 
 /// Kind, class and statement of each change.
 type Changes = [(&'static str, &'static str, &'static str); 3];
@@ -72,6 +72,18 @@ impl<'a> Changed<'a> {
         copy
     }
 
+    fn delta(&self, snapshot: &str, database: &str) -> Ran {
+        self.place.run(&["restore", snapshot, "--delta", "--yes", "--to", &self.cluster.url(database)])
+    }
+
+    /// Takes a restored copy to the first snapshot and back. It must then dump as the original does.
+    fn assert_deltas(&self, copy: &str) {
+        for snapshot in ["cmdb@latest~1", "cmdb@latest"] {
+            assert!(self.delta(snapshot, copy).done().out.contains("Undo it with"));
+        }
+        self.cluster.assert_same_dump(&self.database, copy);
+    }
+
     /// Exports, and loads that with `psql` into a new database, which must dump as the original does.
     fn assert_exported(&self) {
         let file = self.place.path("export.sql");
@@ -87,7 +99,7 @@ fn slow_netbox_is_backed_up_changed_compared_and_restored() {
     let Some(corpus) = netbox(test) else { return };
     for cluster in clusters(test) {
         let changed = Changed::new(&cluster, corpus.load(&cluster), &DJANGO);
-        changed.assert_restored();
+        changed.assert_deltas(&changed.assert_restored());
         changed.assert_exported();
     }
 }
@@ -98,7 +110,7 @@ fn slow_nautobot_is_backed_up_changed_compared_and_restored() {
     let Some(corpus) = nautobot(test) else { return };
     for cluster in clusters(test) {
         let changed = Changed::new(&cluster, corpus.load(&cluster), &DJANGO);
-        changed.assert_restored();
+        changed.assert_deltas(&changed.assert_restored());
         changed.assert_exported();
     }
 }
@@ -120,6 +132,11 @@ fn a_database_with_everything_is_backed_up_changed_compared_and_restored() {
         assert!(unlogged["message"].as_str().unwrap().contains("unlogged"));
 
         let copy = changed.assert_restored();
+        // The server has to check this table's references, so its trigger fires too.
+        assert!(changed.delta("cmdb@latest~1", &copy).ended_with(1).err.contains("a trigger or rule"));
+        cluster.psql(&copy, "DELETE FROM inventory.log; DELETE FROM inventory.event_note; DELETE FROM inventory.child");
+        changed.delta("cmdb@latest", &copy).done();
+        cluster.assert_same_dump(&changed.database, &copy);
         changed.assert_exported();
         let lines = changed.place.run(&["export", "latest", "--format", "jsonl"]).done().out;
         assert_eq!(lines.lines().count() as u64, shown["records"].as_u64().unwrap());

@@ -114,6 +114,16 @@ pub(super) fn compare(stages: &Stages<'_>, refused: Vec<Difference>, is_same_ser
     comparison
 }
 
+/// The objects in which a database differs that was not just created from the snapshot, apart from grants and definers.
+pub(super) fn with_existing(expected: &Definitions, found: &Definitions) -> Vec<Difference> {
+    let mut differences = expected.fingerprint().differences(&found.fingerprint());
+    differences.retain(|it| {
+        !it.object.starts_with("grant ")
+            && it.expected.as_deref().map(normalized) != it.found.as_deref().map(normalized)
+    });
+    differences.into_iter().map(Difference::from).collect()
+}
+
 fn is_table_part(object: &str) -> bool {
     ["column ", "index ", "constraint "].iter().any(|kind| object.starts_with(kind))
 }

@@ -21,14 +21,17 @@ use expression::Executed;
 use serde_json::{Map, Value};
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::comparison::Difference;
+use strongroom_connector::delta::Outline;
 use strongroom_connector::fingerprint::Fingerprint;
 use strongroom_connector::source::Finding;
 use strongroom_connector::target::RestoreOptions;
 use undumped::{Change, is_range_constructor};
 
+use super::contents::Contents;
 use super::keywords::NewKeywords;
 use super::lexer::{Token, tokens};
 use super::load::PostgresLoad;
+use super::plan::source_version;
 
 /// Properties that hold SQL as the server deparsed it.
 const DEPARSED: [&str; 8] =
@@ -65,6 +68,19 @@ impl<'a> Context<'a> {
             options: load.choices,
             login: &load.login,
         }
+    }
+
+    /// For a database that was not just created from the snapshot.
+    pub(super) fn of_existing(
+        snapshot: &Outline,
+        contents: &'a Contents,
+        baseline: &'a Fingerprint,
+        login: &'a str,
+        target_version: i32,
+    ) -> Self {
+        let executed = Executed::long_ago(contents.entries().map(|entry| entry.body.as_str()).collect());
+        let source_version = source_version(&snapshot.facts).unwrap_or(target_version);
+        Self { baseline, executed, source_version, target_version, options: snapshot.options, login }
     }
 }
 

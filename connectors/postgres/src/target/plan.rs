@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_connector::caveat::Caveat;
-use strongroom_connector::source::{Finding, SourceError};
+use strongroom_connector::source::{Finding, SourceError, SourceMetadata};
 use strongroom_connector::target::{LoadPlan, OnDifference};
 use strongroom_core::error::Code;
 use tokio_postgres::types::Type;
@@ -87,8 +87,7 @@ pub(super) fn check(endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<Plan, So
     if load.options.no_owner || roles.out_of_reach.contains(&database.owner) {
         database.owner.clone_from(&login.name);
     }
-    let number = load.facts.settings.get("server_version_num").and_then(|text| text.parse::<i32>().ok());
-    let source_version = number.map_or(session.version(), |number| number / 10_000);
+    let source_version = source_version(load.facts).unwrap_or(session.version());
     contents.quote_keywords(&NewKeywords::between(source_version, session.version()));
     let tablespaces = session.texts(TABLESPACES)?.into_iter().collect();
     let findings = predict::missing_tablespaces(&contents, &tablespaces);
@@ -110,6 +109,11 @@ pub(super) fn check(endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<Plan, So
         plan.findings.extend(misplaced);
     }
     Ok(plan)
+}
+
+/// The major version of the server that a snapshot is from.
+pub(super) fn source_version(facts: &SourceMetadata) -> Option<i32> {
+    facts.settings.get("server_version_num")?.parse::<i32>().ok().map(|number| number / 10_000)
 }
 
 impl Plan {

@@ -28,6 +28,21 @@ pub(super) fn sequences(contents: &Contents) -> Vec<Statement> {
     statements.collect()
 }
 
+/// Sets the sequences that are behind the snapshot. One that cycles has no order, and gets the snapshot's position.
+pub(super) fn sequence_advances(contents: &Contents) -> Vec<Statement> {
+    let statements = contents.sequences.iter().zip(sequences(contents)).map(|(state, set)| {
+        let (name, last, is_called) = (qualified(&state.schema, &state.name), state.last_value, state.is_called);
+        let sql = format!(
+            "{} FROM {name} s, pg_catalog.pg_sequence q WHERE q.seqrelid = {}::regclass AND (q.seqcycle OR \
+             (q.seqincrement::numeric * ({last}), {is_called}) > (q.seqincrement::numeric * s.last_value, s.is_called));",
+            set.sql.trim_end_matches(';'),
+            literal(&name)
+        );
+        Statement::new(set.subject, sql)
+    });
+    statements.collect()
+}
+
 /// The comment, owner and grants of each large object.
 pub(super) fn large_objects(contents: &Contents, options: RestoreOptions) -> Vec<Statement> {
     let mut all = Vec::new();

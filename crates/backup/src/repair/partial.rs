@@ -52,10 +52,15 @@ mod undo;
 mod undrop;
 mod full_class;
 mod erased_rows;
+mod delta;
 
 pub use batches::Batches;
 pub use conflict::Conflict;
+#[doc(hidden)]
+pub use delta::{DeltaJob, FromDelta, why_full_restore};
 pub use error::PartialError;
+#[doc(hidden)]
+pub use execute::carry_out_locked;
 pub use execute::{Carried, Job, PartialStep, carry_out};
 pub use gather::FromSnapshot;
 pub use options::{Adaptation, ColumnOfClass, LaterSnapshots, RecordVersions};
@@ -65,6 +70,8 @@ pub use plan::{
 };
 pub use planner::{ChildFact, Facts, ParentFact, TakenFact, UndeclaredFact, judge};
 pub use planning::make_plan;
+#[doc(hidden)]
+pub use planning::{PlanLock, make_locked_plan};
 pub use recovery::{Settled, settle};
 pub use rehearsal::make_rehearsed_plan;
 pub use related::{Undeclared, Written};

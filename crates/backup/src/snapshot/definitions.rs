@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use strongroom_connector::fingerprint::{Fingerprint, FingerprintDifference};
+use strongroom_connector::fingerprint::{Fingerprint, FingerprintDifference, with_item_casts};
 
 /// The roles of the blobs that list a source's definitions. The first that a source has applies.
 pub const CATALOG_ROLES: [&str; 2] = ["fingerprint", "definitions"];
@@ -160,20 +160,6 @@ fn usual_name(object: String, definition: Option<&Map<String, Value>>) -> String
         _ => return object,
     };
     object.strip_prefix("relation ").map(|name| format!("{kind} {name}")).unwrap_or(object)
-}
-
-/// PostgreSQL prints `x IN (…)` on a `varchar` with one cast of the array, and after a restore with one for each item.
-fn with_item_casts(text: &str) -> String {
-    const ITEM: &str = "::character varying";
-    let (mut out, mut rest) = (Vec::new(), text);
-    while let Some((head, tail)) = rest.split_once(&format!("{ITEM}])::text[]"))
-        && let Some((head, items)) = head.rsplit_once("(ARRAY[")
-    {
-        let items = items.replace(&format!("{ITEM}, "), &format!("{ITEM})::text, ("));
-        out.push(format!("{head}ARRAY[({items}{ITEM})::text]"));
-        rest = tail;
-    }
-    out.concat() + rest
 }
 
 /// The property that says most about an object.

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_backup::repair::partial::{Action, Conflict, Origin, PartialError, Plan, PlannedRecord};
+use strongroom_backup::repair::partial::{
+    Action, Conflict, Origin, PartialError, Plan, PlannedRecord, why_full_restore,
+};
 use strongroom_connector::live::Dependent;
 use strongroom_model::text;
 
@@ -12,8 +14,14 @@ const ADVICE_MAX: usize = 3;
 const OTHER_VALUE: &str =
     "give another value with --value CLASS.COLUMN=VALUE, or leave the column out with --ignore-column CLASS.COLUMN";
 
+/// The next step if a delta restore is not possible.
+pub(super) const FULL_RESTORE: &str = "Run the same command with --replace instead of --delta.";
+
 /// How to resolve one conflict of a record.
 pub fn conflict_advice(plan: &Plan, record: &PlannedRecord, conflict: &Conflict) -> String {
+    if why_full_restore(plan).is_some() {
+        return FULL_RESTORE.to_owned();
+    }
     let class = class_name(plan, record);
     if let Some(advice) = revert_advice(record, conflict, "EARLIER_SNAPSHOT", "TARGET") {
         return advice;
@@ -130,6 +138,9 @@ pub(super) fn stopping(plan: &Plan) -> Vec<(&PlannedRecord, &Conflict)> {
 
 /// The advice for each kind of conflict that stops a plan, and all options that the target's schema needs.
 pub(super) fn plan_advice(plan: &Plan) -> String {
+    if why_full_restore(plan).is_some() {
+        return FULL_RESTORE.to_owned();
+    }
     let (mut kinds, mut options, mut advice) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for (record, conflict) in stopping(plan) {
         if let Some(option) = column_option(class_name(plan, record), conflict) {

@@ -6,8 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use strongroom_backup::repair::partial::{
-    Action, Carried, Conflict, FieldStates, Job, OnConflict, Outcome, PartialError, Plan, PlannedRecord,
-    RestoreRequest, SafetyVault, Settled, Triple, carry_out, make_plan, make_rehearsed_plan, settle,
+    Action, Carried, Conflict, FieldStates, Job, OnConflict, Outcome, PartialError, Plan, PlanLock, PlannedRecord,
+    RestoreRequest, SafetyVault, Settled, Triple, carry_out, carry_out_locked, make_locked_plan, make_plan,
+    make_rehearsed_plan, settle, why_full_restore,
 };
 use strongroom_backup::snapshot::names::NameColumns;
 use strongroom_backup::snapshot::profile::Recovery;
@@ -26,7 +27,7 @@ use strongroom_model::restores::RestoreKind;
 use strongroom_model::text;
 
 use super::Destination;
-use super::advice::{conflict_advice, error_advice, plan_advice, revert_advice, stopping};
+use super::advice::{FULL_RESTORE, conflict_advice, error_advice, plan_advice, revert_advice, stopping};
 use super::audit::{self, Ended};
 use super::plan_filter::PlanFilter;
 use crate::Client;
@@ -121,6 +122,8 @@ pub(super) struct Run<'a> {
     pub(super) ids: &'a IdFunctions,
     pub(super) progress: &'a Arc<Progress>,
     pub(super) is_plan_only: bool,
+    /// Whether nobody is asked about the plan, so that it can be made under the locks of its transaction.
+    pub(super) is_consented: bool,
     pub(super) about: Subject,
     pub(super) eraser: Option<&'a Eraser>,
     /// The repository and the source of the records; `None` for an undo.
@@ -128,20 +131,25 @@ pub(super) struct Run<'a> {
 }
 
 impl Run<'_> {
+    fn plan(&self) -> Result<(Plan, Option<PlanLock>), Failure> {
+        let Self { intention, target, ids, progress, .. } = *self;
+        let description = format!("planning the restore into {}", self.about.target);
+        let _watch = self.client.track(Operation::Query, description, progress);
+        // A restore that stops at the first rejected record is its own trial.
+        let plan = if self.is_plan_only || intention.policy().blocked == OnConflict::Skip {
+            make_rehearsed_plan(intention, target, ids, progress).map(|plan| (plan, None))
+        } else if self.is_consented {
+            make_locked_plan(intention, target, ids, progress).map(|(plan, lock)| (plan, Some(lock)))
+        } else {
+            make_plan(intention, target, ids, progress).map(|plan| (plan, None))
+        };
+        advised(plan, format!("can't plan the restore into {}", self.about.target))
+    }
+
     /// Plans the restore and, if the plan is approved, carries it out.
     pub(super) fn run(self, approve: Approve<'_>) -> Result<Option<PartialReport>, Failure> {
         let began = self.client.clock.monotonic();
-        let watch = self.client.track(
-            Operation::Query,
-            format!("planning the restore into {}", self.about.target),
-            self.progress,
-        );
-        // A restore that stops at the first rejected record is its own trial.
-        let needs_trial = self.is_plan_only || self.intention.policy().blocked == OnConflict::Skip;
-        let make = if needs_trial { make_rehearsed_plan } else { make_plan };
-        let plan = make(self.intention, self.target, self.ids, self.progress);
-        drop(watch);
-        let plan = advised(plan, format!("can't plan the restore into {}", self.about.target))?;
+        let (plan, lock) = self.plan()?;
         let filter = PlanFilter { profile: self.about.profile.as_ref(), eraser: self.eraser };
         let shown = filter.shown(&plan)?;
         if !approve(&self.about, shown.as_ref().unwrap_or(&plan))? {
@@ -166,9 +174,9 @@ impl Run<'_> {
             progress: self.progress,
             observer: &|_| Ok(()),
         };
-        // All that was read for the plan is read again.
+        // Without a lock, all that was read for the plan is read again.
         let read = self.progress.records.swap(0, Ordering::Relaxed);
-        self.progress.expected.store(read + plan.rows(), Ordering::Relaxed);
+        self.progress.expected.store(plan.rows() + if lock.is_some() { 0 } else { read }, Ordering::Relaxed);
         let watch =
             self.client.track(Operation::Restore, format!("restoring into {}", self.about.target), self.progress);
         let Subject { source, snapshot, undoes, .. } = &self.about;
@@ -176,7 +184,7 @@ impl Run<'_> {
         let reporter = (plan.rows() > 0).then(|| {
             self.client.installation().host.report_restore(self.client, source, kind, *snapshot, self.progress)
         });
-        let carried = carry_out(&job, &plan);
+        let carried = lock.map_or_else(|| carry_out(&job, &plan), |lock| carry_out_locked(&job, &plan, lock));
         drop((watch, reporter));
         let undo =
             matches!(carried, Err(PartialError::Partly { .. })).then(|| self.to.undo_command(self.client, restore));
@@ -336,6 +344,9 @@ pub fn conflicts(plan: &Plan) -> u64 {
 
 /// Refuses a plan that can't be carried out.
 pub fn require_possible(plan: &Plan) -> Result<(), Failure> {
+    if let Some(reason) = why_full_restore(plan) {
+        return Err(Failure::new(Code::TargetFailed, text::shown(reason)).advise(FULL_RESTORE));
+    }
     if let Some(refusal) = plan.refusals.first() {
         return Err(Failure::new(Code::TargetFailed, format!("can't restore {refusal}")).advise(
             "Remove the cause in the target, leave the class out, or restore the full snapshot into a new database. \

@@ -59,6 +59,8 @@ pub(super) struct SnapshotRun<'a> {
     rebuild_steps: Vec<RebuildStep>,
     /// Whether one approval has covered all of its runs.
     is_authorized: bool,
+    /// Whether nobody is asked about the plan.
+    pub(super) is_consented: bool,
     pub(super) snapshot: OpenSnapshot,
     pub(super) eraser: Option<Arc<Eraser>>,
     pub(super) profile: Option<Profile>,
@@ -86,6 +88,7 @@ impl<'a> SnapshotRun<'a> {
             crossing,
             rebuild_steps,
             is_authorized: false,
+            is_consented: false,
             snapshot,
             eraser,
             profile,
@@ -148,6 +151,7 @@ impl<'a> SnapshotRun<'a> {
             ids: &snapshot.ids,
             progress: &self.progress,
             is_plan_only,
+            is_consented: self.is_consented,
             origin: Some((reader, head.source)),
             eraser: self.eraser.as_deref(),
             about: Subject {

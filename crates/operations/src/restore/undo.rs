@@ -97,6 +97,7 @@ pub fn undo(
         origin: None,
         progress: &Arc::default(),
         is_plan_only: options.is_plan_only,
+        is_consented: false,
         eraser: eraser.as_ref(),
         about: Subject {
             snapshot: copy.snapshot,

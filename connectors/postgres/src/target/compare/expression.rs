@@ -10,6 +10,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use memchr::memmem;
+use strongroom_connector::fingerprint::with_item_casts;
 
 use crate::target::lexer::{Token, tokens};
 
@@ -21,6 +22,29 @@ pub(super) struct Executed<'a> {
     statements: Vec<&'a str>,
     /// Their tokens; built only if something differs.
     canonical: OnceCell<String>,
+    /// Whether the target may have changed since, so that its text need not be a rendering of them.
+    may_be_outdated: bool,
+}
+
+/// The tokens of a definition, in the notation that it has after a server has parsed its own output.
+fn as_parsed_again(definition: &str) -> Vec<String> {
+    let text = with_item_casts(definition.trim_end().trim_end_matches(';'));
+    let (all, mut open, mut redundant) = (tokens(&text), Vec::<(usize, Option<&str>)>::new(), BTreeSet::new());
+    for (at, token) in all.iter().enumerate() {
+        if token.is("(") {
+            open.push((at, None));
+        } else if token.is(")") {
+            // `((a AND b) AND c)` becomes `(a AND b AND c)`.
+            let Some((start, Some(operator))) = open.pop() else { continue };
+            let is_first = open.last().is_some_and(|(outer, _)| outer + 1 == start);
+            if is_first && all.get(at + 1).is_some_and(|next| next.text == operator) {
+                redundant.extend([start, at]);
+            }
+        } else if let Some((_, operator)) = open.last_mut().filter(|_| ["AND", "OR"].contains(&token.text)) {
+            *operator = (*operator).max(Some(token.text));
+        }
+    }
+    all.iter().enumerate().filter(|(at, _)| !redundant.contains(at)).map(|(_, token)| token.text.to_owned()).collect()
 }
 
 /// Each token without its quotes, strings as `'`, between spaces.
@@ -35,7 +59,12 @@ fn canonical<'t>(tokens: impl IntoIterator<Item = &'t Token<'t>>) -> String {
 
 impl<'a> Executed<'a> {
     pub(super) fn new(statements: Vec<&'a str>) -> Self {
-        Self { statements, canonical: OnceCell::new() }
+        Self { statements, canonical: OnceCell::new(), may_be_outdated: false }
+    }
+
+    /// The same for a target that others may have changed since.
+    pub(super) fn long_ago(statements: Vec<&'a str>) -> Self {
+        Self { may_be_outdated: true, ..Self::new(statements) }
     }
 
     /// Whether a string constant with this value was executed.
@@ -45,6 +74,9 @@ impl<'a> Executed<'a> {
     }
 
     pub(super) fn means_the_same(&self, expected: &str, found: &str) -> bool {
+        if self.may_be_outdated {
+            return as_parsed_again(expected) == as_parsed_again(found);
+        }
         let strings =
             |text| tokens(text).into_iter().filter(Token::is_string).map(|token| token.text).collect::<BTreeSet<_>>();
         // A function's arguments and body are in the dump, but not the lines between them.

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use strongroom_connector::live::{Intent, LiveTarget, PlannedWrite};
+use strongroom_connector::live::{Intent, LiveSession, LiveTarget, PlannedWrite};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_core::digest::IdFunctions;
 
@@ -42,9 +42,40 @@ pub(super) fn plan_with(
     rejections: &Rejections,
 ) -> Result<Plan, PartialError> {
     let mut connection = undrop::connect(request, target)?;
-    connection.begin(Intent::Look, &request.whole())?;
-    let mut session = CachedSession::new(connection.as_mut(), ids, progress);
-    let mut plan = plan_in(&mut session, request, Intent::Look, rejections)?;
+    let mut plan = begin_and_plan(connection.as_mut(), Intent::Look, request, ids, progress, rejections)?;
+    connection.roll_back()?;
+    plan.findings.extend(request.omissions(&plan)?);
+    Ok(plan)
+}
+
+/// The open transaction in which a plan was made. Dropping it changes nothing.
+pub struct PlanLock(pub(super) Box<dyn LiveSession>);
+
+/// Makes the plan in the transaction that will write it, so that it need not be made twice. Other writers wait meanwhile.
+pub fn make_locked_plan(
+    request: &dyn RestoreRequest,
+    target: &dyn LiveTarget,
+    ids: &IdFunctions,
+    progress: &Progress,
+) -> Result<(Plan, PlanLock), PartialError> {
+    let mut connection = undrop::connect(request, target)?;
+    let mut plan = begin_and_plan(connection.as_mut(), Intent::Write, request, ids, progress, &Rejections::new())?;
+    plan.findings.extend(request.omissions(&plan)?);
+    Ok((plan, PlanLock(connection)))
+}
+
+/// Begins a transaction, and makes a plan with the target's findings about it.
+fn begin_and_plan(
+    connection: &mut dyn LiveSession,
+    intent: Intent,
+    request: &dyn RestoreRequest,
+    ids: &IdFunctions,
+    progress: &Progress,
+    rejections: &Rejections,
+) -> Result<Plan, PartialError> {
+    connection.begin(intent, &request.whole())?;
+    let mut session = CachedSession::new(&mut *connection, ids, progress);
+    let mut plan = plan_in(&mut session, request, intent, rejections)?;
     let triggers = silence(&mut session, &plan, &request.context().rules)?;
     plan.findings.extend(triggers);
     for (number, class) in plan.classes.iter().enumerate() {
@@ -60,8 +91,6 @@ pub(super) fn plan_with(
         }
     }
     plan.findings.extend(assigned_ids::findings(&connection.id_map(), &plan));
-    connection.roll_back()?;
-    plan.findings.extend(request.omissions(&plan)?);
     Ok(plan)
 }
 
@@ -118,6 +147,7 @@ pub(super) fn plan_in(
     plan.findings.extend(request.context().undrop.iter().flat_map(Undrop::findings));
     plan.findings.extend(gathered.findings);
     plan.refusals = gathered.refusals;
+    request.conclude(&mut plan);
     Ok(plan)
 }
 

@@ -167,6 +167,16 @@ pub trait RestoreRequest: Known {
         Ok((self.gather(session)?, Dependencies::default()))
     }
 
+    /// Amends a plan once its records are judged.
+    #[doc(hidden)]
+    fn conclude(&self, _plan: &mut Plan) {}
+
+    /// Called before the commit if triggers of the target have fired. An error rolls the transaction back.
+    #[doc(hidden)]
+    fn check_side_effects(&self, _session: &mut CachedSession<'_>) -> Result<(), PartialError> {
+        Ok(())
+    }
+
     /// What is known about the application.
     fn context(&self) -> RestoreContext {
         RestoreContext::default()

@@ -1,0 +1,40 @@
+//! An existing SQLite database as the target of a delta restore.
+
+use std::sync::Arc;
+
+use rusqlite::OpenFlags;
+use strongroom_connector::comparison::Comparison;
+use strongroom_connector::delta::{DeltaTarget, Outline};
+use strongroom_connector::source::{CaptureOptions, Finding, Source, SourceError};
+
+use crate::connect::{failed, open, open_in_memory};
+use crate::counters;
+use crate::load::restore_sequences;
+use crate::source::SqliteSource;
+use crate::target::SqliteTarget;
+
+impl DeltaTarget for SqliteTarget {
+    fn compare(&self, snapshot: &Outline) -> Result<Comparison, SourceError> {
+        self.refuse_access_options(snapshot.options)?;
+        let options = CaptureOptions { readers: 1, records_only: true, ..CaptureOptions::default() };
+        let view = self.as_source(snapshot)?.open(&options)?;
+        let differences = Comparison::exact(&snapshot.blobs, &view.blobs()?).differences;
+        view.close()?;
+        Ok(Comparison { differences, ..Comparison::default() })
+    }
+
+    fn as_source(&self, _: &Outline) -> Result<Box<dyn Source>, SourceError> {
+        Ok(Box::new(SqliteSource::new(self.location.clone(), Arc::clone(&self.clock)).restored()))
+    }
+
+    fn catch_up(&self, snapshot: &Outline) -> Result<Vec<Finding>, SourceError> {
+        let Some(blob) = snapshot.blobs.iter().find(|blob| blob.role == "sequences") else { return Ok(Vec::new()) };
+        let path = self.location.resolve()?.unwrap_or_else(|| self.location.path().to_owned());
+        let advance = || {
+            let stored = open_in_memory()?;
+            restore_sequences(&stored, &String::from_utf8_lossy(&blob.content))?;
+            counters::catch_up(&open(&path, OpenFlags::SQLITE_OPEN_READ_WRITE)?, &stored)
+        };
+        advance().map(|()| Vec::new()).map_err(|error| failed("sqlite_sequence", error))
+    }
+}

@@ -1,0 +1,327 @@
+//! A delta restore: makes a whole database equal to a snapshot, by writing only the records that differ.
+//!
+//! ```text
+//!  snapshot ─► digests ─► checked off by the target's rows ─┬─► not checked off: wanted ─┬─► triples by key
+//!                                                           └─► left over: live ─────────┘
+//! ```
+//!
+//! The comparison that decides runs while the tables are locked against other writers, and every written record is read
+//! back. So one pass over the target both plans the restore and verifies it. Only if triggers fire, which may write
+//! anywhere, is everything compared again before the commit.
+
+mod digests;
+mod scan;
+
+use std::collections::{BTreeMap, HashMap};
+
+use strongroom_connector::caveat::Caveat;
+use strongroom_connector::comparison::Difference;
+use strongroom_connector::delta::{DeltaTarget, Outline};
+use strongroom_connector::live::{Intent, LiveClass, LiveReference, LiveTarget};
+use strongroom_connector::row::{Row, Value};
+use strongroom_connector::source::{CaptureOptions, Finding};
+use strongroom_core::profile::Profile;
+use strongroom_core::record::{ClassSchema, ColumnId, KeyPlan, KeySpec};
+
+use self::digests::Digests;
+use self::scan::{Budget, ClassCheck, Scan};
+use super::error::PartialError;
+use super::keyless::{content, copy_key, label, lacks_key};
+use super::plan::{Base, OnConflict, Origin, Plan, PlannedClass, Policy, Triple};
+use super::request::{Gathered, Known, RestoreContext, RestoreRequest};
+use super::session::{CachedSession, RECORDS_MAX, ROW_BYTES_MAX};
+use crate::snapshot::caveats;
+use crate::snapshot::profile::{OmittedColumns, rebuild_steps_of};
+use crate::snapshot::progress::Progress;
+use crate::snapshot::view::{ObjectStore, SnapshotView};
+
+/// Starts each refusal that a full restore would not meet.
+const NEEDS_FULL: &str = "a full restore is needed";
+
+/// Definitions that a refusal names.
+const DIFFERENCES_SHOWN_MAX: usize = 5;
+
+/// The snapshot wins everywhere. A reference that the engine does not check may be broken, because it is so in the snapshot.
+const POLICY: Policy =
+    Policy { changed: OnConflict::Overwrite, blocked: OnConflict::Stop, remake: false, overwrite_needed: true };
+
+/// Why a delta restore must be replaced by a full one, if a plan says so.
+pub fn why_full_restore(plan: &Plan) -> Option<&str> {
+    plan.refusals.iter().map(String::as_str).find(|refusal| refusal.starts_with(NEEDS_FULL))
+}
+
+fn needs_full(reason: impl std::fmt::Display) -> String {
+    format!("{NEEDS_FULL}: {reason}")
+}
+
+/// The inputs of a delta restore.
+pub struct DeltaJob<'a, S> {
+    /// The snapshot.
+    pub view: &'a SnapshotView<'a, S>,
+    /// The same without its records.
+    pub outline: &'a Outline,
+    /// The database.
+    pub target: &'a dyn DeltaTarget,
+    /// The snapshot's profile. Its undo needs the secret columns.
+    pub profile: Option<&'a Profile>,
+    /// What the plan must say about the snapshot.
+    pub findings: Vec<Finding>,
+    /// Connections that read in parallel.
+    pub readers: usize,
+    /// Counts the rows that are read.
+    pub progress: &'a Progress,
+}
+
+struct StoredClass {
+    schema: ClassSchema,
+    omitted: Vec<ColumnId>,
+    digests: Digests,
+}
+
+/// The rows in which one class differs: those that only the snapshot has, and those that only the target has.
+struct ClassDelta<'a> {
+    class: &'a StoredClass,
+    records: u64,
+    wanted: Vec<Row>,
+    live: Vec<Row>,
+}
+
+/// The records in which a database differs from a snapshot.
+pub struct FromDelta<'a, S> {
+    job: DeltaJob<'a, S>,
+    classes: Vec<StoredClass>,
+    /// The classes that the login can lock.
+    writable: Vec<String>,
+    context: RestoreContext,
+}
+
+impl<'a, S: ObjectStore> FromDelta<'a, S>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    /// Reads the snapshot's digests. `live` is the database of the job.
+    pub fn new(job: DeltaJob<'a, S>, live: &dyn LiveTarget) -> Result<Self, PartialError> {
+        let mut session = live.connect()?;
+        session.begin(Intent::Look, &[])?;
+        let schemas = job.outline.classes.iter().filter(|it| session.refusal(it).is_none());
+        let names: Vec<_> = schemas.map(|it| (it.name.as_str(), Some(it))).collect();
+        let described = session.describe(&names)?.into_iter().flatten();
+        let writable = described.filter(|it| it.unwritable.is_none()).map(|it| it.schema.name).collect();
+        session.roll_back()?;
+        let (omitted, mut classes) = (OmittedColumns::of(job.view.body()), Vec::new());
+        for class in job.view.classes() {
+            let (schema, digests) = (class.schema().clone(), Digests::read(&class, job.view.ids())?);
+            classes.push(StoredClass { omitted: omitted.ids(&schema), schema, digests });
+        }
+        let rules = job.profile.iter().flat_map(|profile| &profile.classes);
+        let secrets = rules.filter_map(|(name, it)| Some((name.clone(), it.secret.clone()?))).collect();
+        let context =
+            RestoreContext { secrets, rebuild_steps: rebuild_steps_of(job.view)?, ..RestoreContext::default() };
+        Ok(Self { job, classes, writable, context })
+    }
+
+    fn checks(&self) -> Vec<ClassCheck<'_>> {
+        let classes = self.classes.iter();
+        classes
+            .map(|it| ClassCheck { schema: &it.schema, omitted: &it.omitted, checklist: it.digests.checklist() })
+            .collect()
+    }
+
+    /// The classes that differ; `None` if that is more than one transaction may write.
+    fn compare_rows(&self) -> Result<Option<Vec<ClassDelta<'_>>>, PartialError> {
+        let DeltaJob { view, outline, target, readers, progress, .. } = self.job;
+        let earlier = outline.classes.iter().map(|it| (it.name.clone(), it.clone())).collect();
+        let options = CaptureOptions { earlier, readers, records_only: false, is_comparison: true };
+        let (found, checks, budget) = (target.as_source(outline)?.open(&options)?, self.checks(), Budget::default());
+        let surplus =
+            Scan { view: found.as_ref(), checks: &checks, ids: view.ids(), budget: &budget, progress }.run(readers)?;
+        found.close()?;
+        let (mut deltas, mut count) = (Vec::new(), 0);
+        for (((class, stored), check), live) in self.classes.iter().zip(view.classes()).zip(&checks).zip(surplus) {
+            let missing = check.checklist.missing();
+            count += missing.count().max(live.len());
+            if budget.is_exceeded() || count > RECORDS_MAX {
+                return Ok(None);
+            }
+            let wanted = missing.rows(&stored, view.ids(), &|bytes| budget.admit(bytes))?;
+            if !wanted.is_empty() || !live.is_empty() {
+                deltas.push(ClassDelta { class, records: stored.entry().records, wanted, live });
+            }
+        }
+        Ok((!budget.is_exceeded()).then_some(deltas))
+    }
+
+    /// What the snapshot lacks, and the target therefore keeps.
+    fn left_alone(&self) -> Vec<Finding> {
+        let (body, mut findings) = (self.job.view.body(), Vec::new());
+        for class in body.classes.iter().filter(|class| !class.captured) {
+            let message = "the snapshot does not have its records, so the target keeps its own";
+            let is_unreadable = caveats::unreadable(body).any(|name| name == class.name);
+            let name = &class.name;
+            findings.push(if is_unreadable {
+                Finding::incomplete(name, message)
+            } else {
+                Caveat::LeftAlone.note(name, message)
+            });
+        }
+        for (class, column) in OmittedColumns::of(body).columns() {
+            let message = "the profile omits it, so the target's records keep their values";
+            findings.push(Caveat::LeftAlone.note(format!("{class}.{column}"), message));
+        }
+        findings
+    }
+}
+
+/// Whether the target's rows of a class can be compared with the snapshot's, and written as they are.
+fn has_same_columns(snapshot: &ClassSchema, live: &LiveClass) -> bool {
+    let columns = |schema: &ClassSchema| -> BTreeMap<_, _> {
+        schema.columns.iter().map(|it| (it.id, (it.name.clone(), it.codec))).collect()
+    };
+    columns(snapshot) == columns(&live.schema)
+}
+
+/// Adds the records of a class that differs, or the reason why they can't be written.
+fn add_class(
+    session: &mut CachedSession<'_>,
+    gathered: &mut Gathered,
+    delta: ClassDelta<'_>,
+) -> Result<(), PartialError> {
+    let (schema, name) = (&delta.class.schema, &delta.class.schema.name);
+    let live = session.class(name, Some(schema))?.filter(|live| has_same_columns(schema, live));
+    let undeletable = session.session.undeletable(name).filter(|_| !delta.live.is_empty()).map(str::to_owned);
+    let obstacle = session.session.refusal(schema).or(undeletable);
+    let (Some(live), None) = (live, &obstacle) else {
+        let reason = obstacle.unwrap_or_else(|| "its table has other columns".to_owned());
+        gathered.refusals.push(needs_full(format!("{name} differs, and {reason}")));
+        return Ok(());
+    };
+    gathered.refusals.extend(live.unwritable.iter().map(|reason| format!("{name}: {reason}")));
+    let mut live = (*live).clone();
+    live.schema.key = match (&schema.key, live.uniques.first()) {
+        // A unique key that allows NULL identifies the records that have none in it.
+        (KeySpec::Keyless, Some(unique)) => KeySpec::Columns(unique.columns.clone()),
+        (key, _) => key.clone(),
+    };
+    let common = schema.columns.iter().map(|it| it.id).filter(|id| !delta.class.omitted.contains(id)).collect();
+    let (class, number) = (PlannedClass { live, common, is_whole: true }, gathered.classes.len());
+    gathered.unchanged.insert(number, delta.records.saturating_sub(delta.wanted.len() as u64));
+    gathered.triples.extend(triples(&class, number, delta)?);
+    gathered.classes.push(class);
+    Ok(())
+}
+
+/// Pairs the rows of both sides by their keys. The result does not depend on the order in which they were read.
+fn triples(class: &PlannedClass, number: usize, delta: ClassDelta<'_>) -> Result<Vec<Triple>, PartialError> {
+    let (schema, plan) = (&class.live.schema, KeyPlan::new(&class.live.schema));
+    let mut by_key: BTreeMap<Vec<u8>, Triple> = BTreeMap::new();
+    let mut copies: HashMap<Vec<u8>, usize> = HashMap::new();
+    for (mut rows, is_wanted) in [(delta.wanted, true), (delta.live, false)] {
+        rows.sort_unstable_by(|one, other| one.as_bytes().cmp(other.as_bytes()));
+        for row in rows {
+            let key = if let Some(plan) = plan.as_ref().filter(|_| !lacks_key(schema, &row)) {
+                row.key(plan)?
+            } else {
+                let values = content(&row, &class.common);
+                copy_key(&values, *copies.entry(values.clone()).and_modify(|count| *count += 1).or_default())
+            };
+            let triple = by_key.entry(key.clone()).or_insert_with(|| {
+                let (key_text, origin, base) = (label(schema, &row), Origin::Asked, Base::Known(None));
+                Triple { class: number, key, key_text, origin, wanted: None, base, live: None }
+            });
+            if is_wanted {
+                triple.wanted = Some(row);
+            } else {
+                (triple.base, triple.live) = (Base::Known(Some(row.clone())), Some(row));
+            }
+        }
+    }
+    Ok(by_key.into_values().collect())
+}
+
+fn definitions_refusal(differences: &[Difference]) -> String {
+    let mut named: Vec<String> = differences.iter().take(DIFFERENCES_SHOWN_MAX).map(Difference::summary).collect();
+    named.extend(differences.len().checked_sub(DIFFERENCES_SHOWN_MAX + 1).map(|more| format!("and {} more", more + 1)));
+    needs_full(format!("the target has other definitions: {}", named.join("; ")))
+}
+
+/// Once everything is written, the target is the snapshot, so the snapshot has no parent that the plan lacks.
+impl<S> Known for FromDelta<'_, S> {
+    fn schema(&self, class: &str) -> Option<&ClassSchema> {
+        self.job.outline.classes.iter().find(|schema| schema.name == class)
+    }
+
+    fn find(
+        &self,
+        _: &ClassSchema,
+        _: &LiveReference,
+        values: &[Vec<Value>],
+    ) -> Result<Vec<Option<Row>>, PartialError> {
+        Ok(vec![None; values.len()])
+    }
+}
+
+impl<S: ObjectStore> RestoreRequest for FromDelta<'_, S>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    fn whole(&self) -> Vec<&str> {
+        self.writable.iter().map(String::as_str).collect()
+    }
+
+    fn policy(&self) -> Policy {
+        POLICY
+    }
+
+    fn context(&self) -> RestoreContext {
+        self.context.clone()
+    }
+
+    fn gather(&self, session: &mut CachedSession<'_>) -> Result<Gathered, PartialError> {
+        let refused = |refusal: String| Ok(Gathered { refusals: vec![refusal], ..Gathered::default() });
+        let too_many = || needs_full(format!("more than {RECORDS_MAX} records or {} MiB differ", ROW_BYTES_MAX >> 20));
+        let definitions = self.job.target.compare(self.job.outline)?;
+        if !definitions.differences.is_empty() {
+            return refused(definitions_refusal(&definitions.differences));
+        }
+        let Some(deltas) = self.compare_rows()? else { return refused(too_many()) };
+        let findings = [self.job.findings.clone(), definitions.notes, self.left_alone()].concat();
+        let mut gathered = Gathered { findings, ..Gathered::default() };
+        let stored: u64 = self.job.view.classes().map(|class| class.entry().records).sum();
+        let equal = stored.saturating_sub(deltas.iter().map(|it| it.wanted.len() as u64).sum());
+        let names: Vec<_> = deltas.iter().map(|it| (it.class.schema.name.as_str(), Some(&it.class.schema))).collect();
+        session.describe(&names)?;
+        deltas.into_iter().try_for_each(|delta| add_class(session, &mut gathered, delta))?;
+        let differing = gathered.triples.len() as u64;
+        if differing > RECORDS_MAX as u64 {
+            return refused(too_many());
+        }
+        if differing > equal {
+            return refused(needs_full(format!("most records differ ({differing} of {})", differing + equal)));
+        }
+        Ok(gathered)
+    }
+
+    fn conclude(&self, plan: &mut Plan) {
+        let blocked = plan.records.iter().find_map(|it| Some((it, it.conflicts.iter().find(|it| it.is_blocking())?)));
+        let reason = blocked.map(|(it, conflict)| format!("{}: {}", plan.name_of(&it.triple), conflict.sentence()));
+        plan.refusals.extend(reason.map(needs_full));
+    }
+
+    fn check_side_effects(&self, session: &mut CachedSession<'_>) -> Result<(), PartialError> {
+        let ids = self.job.view.ids();
+        for check in self.checks() {
+            if session.session.refusal(check.schema).is_some() {
+                continue;
+            }
+            let altered = || PartialError::NotAsWritten { record: check.schema.name.clone() };
+            let mut live = (*session.class(&check.schema.name, Some(check.schema))?.ok_or_else(altered)?).clone();
+            live.schema.key = KeySpec::Keyless;
+            let mut has_surplus = false;
+            session.scan(&live, &mut |row| check.check_off(row, ids).map(|is_stored| has_surplus |= !is_stored))?;
+            if has_surplus || check.checklist.missing().count() > 0 {
+                return Err(altered());
+            }
+        }
+        Ok(())
+    }
+}
