@@ -202,6 +202,15 @@ struct SegmentStore {
     state: Arc<Mutex<JournalState>>,
 }
 
+/// Whether another snapshot has the sequence number of a segment's base. An agent that was put back takes such
+/// snapshots, which are never committed, so their segments restore nothing.
+fn has_other_base(depot: &Depot, source: SourceId, info: &SourceInfo, name: SegmentName) -> bool {
+    depot.backend().read_manifest(source, name.base_sequence).is_ok_and(|bytes| {
+        verify_manifest(&info.signers(), (source, name.base_sequence), &bytes)
+            .is_ok_and(|manifest| manifest.head().snapshot != name.base)
+    })
+}
+
 impl SegmentStore {
     /// Applies the newest keyring revision now, because segments may be encrypted under a new key epoch before the
     /// depot's background maintenance has applied that revision. A failure is ignored here, and left for the
@@ -260,7 +269,8 @@ impl SegmentStore {
             tracing::warn!(%source, %name, "a corrupt journal segment is replaced with an intact copy");
             backend.repair_segment(source, name, bytes)?;
         }
-        let is_in_history = locked(&self.state).checked_base == Some(name.base) || !self.has_other_base(name);
+        let is_in_history = locked(&self.state).checked_base == Some(name.base)
+            || !has_other_base(&self.depot, source, &self.welcome, name);
         let mut state = locked(&self.state);
         state.corrupt.remove(&name);
         if is_in_history {
@@ -271,16 +281,6 @@ impl SegmentStore {
             usage.segments += len;
         }
         Ok(())
-    }
-
-    /// Whether another snapshot has the sequence number of a segment's base. An agent that was put back takes such
-    /// snapshots, which are never committed, so their segments restore nothing.
-    fn has_other_base(&self, name: SegmentName) -> bool {
-        let (source, sequence) = (self.source, name.base_sequence);
-        self.depot.backend().read_manifest(source, sequence).is_ok_and(|bytes| {
-            verify_manifest(&self.welcome.signers(), (source, sequence), &bytes)
-                .is_ok_and(|manifest| manifest.head().snapshot != name.base)
-        })
     }
 
     /// Reserves space for a journal segment, under the same limits as for packs. The coordinator does not count

@@ -6,7 +6,7 @@
 //!   the peer as soon as this depot has confirmed that it stores the snapshots.
 //! - Before the peer deletes its own copy, it waits for this depot to acknowledge that the segments were copied.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,9 +21,9 @@ use strongroom_repository::segments::{SegmentName, Segments, list_after, list_af
 use strongroom_retention::Sequences;
 use tokio::runtime::Handle;
 
-use super::SegmentStore;
 use super::handover::acknowledgement;
 use super::settled::Settled;
+use super::{SegmentStore, has_other_base};
 use crate::Depot;
 use crate::server::collection::locked;
 use crate::server::{Assignment, ExtendedSourceOrder, Refusal, Server, beside, is_transient};
@@ -87,7 +87,11 @@ impl Server {
             let Some(depot) = stores.find(source, welcome.domain, welcome.signer.profile())? else {
                 return Ok(BTreeSet::new());
             };
-            let listed = list_after_bases(depot.backend().as_ref(), source, &bases)?;
+            let mut listed = list_after_bases(depot.backend().as_ref(), source, &bases)?;
+            let mut is_abandoned = BTreeMap::new();
+            listed.retain(|it| {
+                !*is_abandoned.entry(it.name.base).or_insert_with(|| has_other_base(&depot, source, &welcome, it.name))
+            });
             let segments = Segments::of(source, welcome.signers(), depot.backend(), &listed);
             let mut damaged: BTreeSet<SegmentName> = segments.holes().collect();
             for (name, file) in segments.files() {

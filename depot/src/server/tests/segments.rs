@@ -55,6 +55,17 @@ async fn a_segment_of_another_snapshot_with_a_stored_number_is_no_tip() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hole_after_another_snapshot_with_a_stored_number_is_no_damage() {
+    let (world, server) = uploaded_world().await;
+    let [abandoned, needed] = [1, 2].map(|base| world.domain.segments(base, 2));
+    for (name, bytes) in [&abandoned[1], &needed[1]] {
+        world.depot().backend().put_segment(SOURCE, *name, bytes).unwrap();
+    }
+    let ordered = SourceOrder { source: SOURCE, welcome: world.charge().welcome, order: ExtendedOrder::default() };
+    assert_eq!(server.scrub_segments(&ordered, Sequences::range(1, 2)).await.unwrap(), [needed[0].0].into());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn segments_pass_the_checks_of_packs() {
     let mut world = World::new(1, 100);
     let chain = world.domain.segments(1, 2);
