@@ -1,7 +1,7 @@
 //! The digests of one class of a snapshot, against which a target's rows are checked off in any order.
 //!
 //! The digests are verified against the class root as they are read. So if each is checked off once and no row is left
-//! over, the target has that root. This takes 20 bytes of memory for each record.
+//! over, the target has that root. This takes 21 bytes of memory for each record.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -21,6 +21,9 @@ const LEAF_BITS: u128 = u32::MAX as u128;
 /// Leaves that one thread reads at a time. Neighbours share compressed frames.
 const LEAVES_AT_ONCE: usize = 128;
 
+/// The mean number of entries in a bucket.
+const BUCKET_ENTRIES: usize = 8;
+
 fn prefix(digest: RecordDigest) -> u128 {
     u128::from_be_bytes(digest.0) & !LEAF_BITS
 }
@@ -29,25 +32,49 @@ fn prefix(digest: RecordDigest) -> u128 {
 pub(super) struct Digests {
     /// In ascending order.
     entries: Vec<u128>,
+    /// The position of the first entry of each bucket. A search of all entries would miss the processor's cache.
+    buckets: Vec<usize>,
+}
+
+/// Divides digests evenly and in their order into buckets.
+fn bucket_of(entry: u128, buckets: usize) -> usize {
+    usize::try_from(((entry >> 64) * buckets as u128) >> 64).unwrap_or_default()
 }
 
 impl Digests {
+    fn new(mut entries: Vec<u128>) -> Self {
+        entries.sort_unstable();
+        entries.shrink_to_fit();
+        let count = entries.len() / BUCKET_ENTRIES + 1;
+        let mut buckets = Vec::with_capacity(count);
+        for (at, entry) in entries.iter().enumerate() {
+            buckets.resize(bucket_of(*entry, count) + 1, at);
+        }
+        buckets.resize(count, entries.len());
+        Self { entries, buckets }
+    }
+
+    /// The position of the first entry that is not less than a prefix.
+    fn position(&self, prefix: u128) -> usize {
+        let bucket = bucket_of(prefix, self.buckets.len());
+        let [start, end] = [bucket, bucket + 1].map(|it| self.buckets.get(it).copied().unwrap_or(self.entries.len()));
+        start + self.entries.get(start..end).unwrap_or_default().partition_point(|entry| *entry < prefix)
+    }
+
     pub(super) fn read<S: ObjectStore>(class: &ClassView<'_, S>, ids: &IdFunctions) -> Result<Self, ViewError>
     where
         S::Error: std::error::Error + Send + Sync + 'static,
     {
         let leaves: Vec<(u128, Top)> = (0..).zip(class.leaves()?).collect();
-        let mut entries = read_leaves(class, &leaves, |number, leaf, entries| {
+        let entries = read_leaves(class, &leaves, |number, leaf, entries| {
             entries.extend((0..leaf.len()).map(|at| entry(leaf, at, number, ids)));
             Ok(())
         })?;
-        entries.sort_unstable();
-        entries.shrink_to_fit();
-        Ok(Self { entries })
+        Ok(Self::new(entries))
     }
 
     pub(super) fn checklist(&self) -> Checklist<'_> {
-        Checklist { entries: &self.entries, seen: self.entries.iter().map(|_| AtomicU32::new(0)).collect() }
+        Checklist { digests: self, seen: self.entries.iter().map(|_| AtomicU32::new(0)).collect() }
     }
 }
 
@@ -57,7 +84,7 @@ fn entry(leaf: &Leaf, at: usize, number: u128, ids: &IdFunctions) -> u128 {
 
 /// Which records of a class the target has shown.
 pub(super) struct Checklist<'d> {
-    entries: &'d [u128],
+    digests: &'d Digests,
     /// At the first of the entries with one digest: how many rows had that digest.
     seen: Vec<AtomicU32>,
 }
@@ -66,8 +93,8 @@ impl Checklist<'_> {
     /// Checks a row off. Returns false if the snapshot has no such record, or no further copy of it.
     pub(super) fn check_off(&self, digest: RecordDigest) -> bool {
         let prefix = prefix(digest);
-        let first = self.entries.partition_point(|entry| *entry < prefix);
-        let matches = |at: usize| self.entries.get(at).is_some_and(|entry| entry & !LEAF_BITS == prefix);
+        let first = self.digests.position(prefix);
+        let matches = |at: usize| self.digests.entries.get(at).is_some_and(|entry| entry & !LEAF_BITS == prefix);
         let seen = self.seen.get(first).filter(|_| matches(first));
         seen.is_some_and(|seen| matches(first + seen.fetch_add(1, Ordering::Relaxed) as usize))
     }
@@ -75,7 +102,7 @@ impl Checklist<'_> {
     /// The records that were not checked off.
     pub(super) fn missing(&self) -> Missing {
         let (mut missing, mut first) = (Vec::new(), 0);
-        for equal in self.entries.chunk_by(|one, other| one ^ other <= LEAF_BITS) {
+        for equal in self.digests.entries.chunk_by(|one, other| one ^ other <= LEAF_BITS) {
             let seen = self.seen.get(first).map_or(0, |seen| seen.load(Ordering::Relaxed));
             missing.extend(equal.iter().skip(seen as usize));
             first += equal.len();
@@ -155,7 +182,7 @@ mod tests {
     fn equal_records_are_checked_off_as_often_as_the_snapshot_has_them() {
         let digest = |byte| RecordDigest([byte; 16]);
         let entries = [(1, 0), (3, 0), (3, 1), (5, 1), (5, 2)].map(|(byte, leaf)| prefix(digest(byte)) | leaf);
-        let digests = Digests { entries: entries.to_vec() };
+        let digests = Digests::new(entries.to_vec());
         let checklist = digests.checklist();
         let found = [2, 3, 3, 3, 5, 6].map(|byte| checklist.check_off(digest(byte)));
         assert_eq!(found, [false, true, true, false, true, false]);
