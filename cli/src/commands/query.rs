@@ -3,7 +3,7 @@
 use std::io::{IsTerminal as _, Write as _, stderr, stdin};
 
 use strongroom_core::error::Code;
-use strongroom_drill::query::{QueryReport, QueryRequest, QuerySandbox, ResultSet};
+use strongroom_drill::query::{OnDemandSandbox, QueryReport, QueryRequest, ResultSet};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::read::point::RecoveryPoint;
 use strongroom_operations::read::reader::SelectedSnapshot;
@@ -40,9 +40,9 @@ pub(super) fn run(options: &Query, app: &App) -> Result<Exit, Failure> {
     let selected = SelectedSnapshot::open(app, &options.point.for_reading(app, &options.snapshot)?)?;
     super::point::note(&app.output, RecoveryPoint::of(&selected.snapshot).as_ref());
     let (directory, masking) = (options.sandbox_dir.as_deref(), options.masking.request());
-    let mut sandbox = QuerySandbox::open(app, selected, QueryRequest { sql: sql.as_deref(), directory, masking })?;
-    if let Some(sql) = sql {
-        return show(&app.output, options, &sandbox.run(&sql)?).map(|()| Exit::Done);
+    let mut sandbox = OnDemandSandbox::open(app, selected, QueryRequest { sql: sql.as_deref(), directory, masking })?;
+    if let Some(sql) = &sql {
+        return show(&app.output, options, &sandbox.run(sql)?).map(|()| Exit::Done);
     }
     app.output.note("End each statement with a semicolon. Ctrl-D removes the sandbox and exits.");
     while let Some(sql) = prompt().attempt(|| UNREADABLE)? {

@@ -76,7 +76,7 @@ const ACCIDENT: &str = "UPDATE dcim_device SET serial = '' WHERE id <= 500";
 const BLANKED: &str = "SELECT count(*) FROM dcim_device WHERE serial = ''";
 
 /// Runs a command on a terminal, on which these lines are typed.
-fn on_terminal(place: &Place, arguments: &[&str], typed: &str) -> Ran {
+pub(crate) fn on_terminal(place: &Place, arguments: &[&str], typed: &str) -> Ran {
     let command = place.command(arguments);
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let line: Vec<String> = words.map(|word| format!("'{}'", word.to_str().unwrap())).collect();

@@ -4,6 +4,8 @@ use serde_json::{Value, json};
 use strongroom_testkit::mysql::{Installation, installations};
 use strongroom_testkit::postgres::clusters;
 
+use crate::continuous::database::Database;
+use crate::first_host::on_terminal;
 use crate::harness::{Place, Ran, holding};
 use crate::mysql::{Protected, assert_prints};
 use crate::partial::postgres::Live;
@@ -52,6 +54,65 @@ fn sqlite_is_queried_in_each_format_and_audited() {
     for (sql, why) in [("DELETE FROM ci", "readonly"), ("VACUUM INTO 'copy.db'", "attached"), (" ", "no SQL")] {
         assert_prints(&query(&place, &[sql]).ended_with(2), &[why]);
     }
+}
+
+const LINKED: &str = "CREATE TABLE site (id int PRIMARY KEY); CREATE TABLE note (id int PRIMARY KEY);
+    CREATE TABLE rack (id int PRIMARY KEY, site_id int, FOREIGN KEY (site_id) REFERENCES site (id));
+    CREATE VIEW racks AS SELECT count(*) AS n FROM rack; CREATE VIEW summary AS SELECT n FROM racks;
+    INSERT INTO site VALUES (1); INSERT INTO rack VALUES (1, 1), (2, 1); INSERT INTO note VALUES (1), (2), (3);";
+
+/// Runs a query for one number. Returns it, and what else was printed.
+fn number(place: &Place, sql: &str) -> (String, String) {
+    let ran = query(place, &[sql, "--format", "csv"]).done();
+    (ran.out.lines().last().unwrap().to_owned(), ran.err)
+}
+
+#[test]
+fn only_the_tables_behind_a_view_are_loaded_and_a_routine_gets_all() {
+    let test = "only_the_tables_behind_a_view_are_loaded";
+    let postgres = "CREATE MATERIALIZED VIEW share AS SELECT 6 / count(*) AS n FROM note;
+        CREATE FUNCTION hidden() RETURNS int LANGUAGE plpgsql AS
+        'DECLARE n int; BEGIN EXECUTE ''SELECT count(*) FROM no'' || ''te'' INTO n; RETURN n; END'";
+    let mariadb = "CREATE FUNCTION hidden() RETURNS int READS SQL DATA RETURN (SELECT count(*) FROM note)";
+    let [postgres, mariadb] = [postgres, mariadb].map(|more| [LINKED, more].concat());
+    let is_mariadb = |it: &Database| matches!(it, Database::Mysql(server) if server.installation.is_mariadb());
+    for database in
+        Database::postgres(test, &postgres).take(1).chain(Database::mysql(test, &mariadb).filter(is_mariadb))
+    {
+        let place = Place::empty();
+        for arguments in [&["init"][..], &["source", "add", "cmdb", &database.url("cmdb")], &["backup", "cmdb"]] {
+            place.run(arguments).done();
+        }
+        let (found, notes) = number(&place, "SELECT n FROM summary");
+        assert!(
+            found == "2" && notes.contains("Loading 1 of 3 tables") && !notes.contains("warning"),
+            "{found} {notes}"
+        );
+        assert_eq!(number(&place, "SELECT hidden()").0, "3");
+        if matches!(database, Database::Postgres(_)) {
+            assert_eq!(number(&place, "SELECT n FROM share").0, "2");
+        } else {
+            let typed = "SET @more = 40;\nSELECT count(*) + @more FROM note;\nexit\n";
+            assert_prints(
+                &on_terminal(&place, &["query", "latest", "--sandbox-dir", "/tmp"], typed).done(),
+                &["43 (1 row)"],
+            );
+        }
+    }
+}
+
+#[test]
+fn the_prompt_loads_more_tables_on_demand() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    let index = "CREATE VIRTUAL TABLE found USING fts5(text); INSERT INTO found VALUES ('a')";
+    place.source("cmdb", &[LINKED, index].concat());
+    place.run(&["backup", "cmdb"]).done();
+    let typed =
+        "SELECT n + 10 FROM summary;\nSELECT count(*) + 20 FROM note, rack;\nSELECT 30 + id FROM rack LIMIT 1;\nexit\n";
+    let ran = on_terminal(&place, &["query", "latest"], typed).done();
+    assert_prints(&ran, &["Loading 6 of 8 tables", "12 (1 row)", "Loading 7 of 8 tables", "26 (1 row)", "31 (1 row)"]);
+    assert!(ran.out.matches("Loading").count() == 2 && !ran.out.contains("warning"), "{ran:?}");
 }
 
 #[test]

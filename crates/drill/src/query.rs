@@ -1,13 +1,18 @@
 //! Restores a snapshot into a sandbox, and runs read-only SQL on it. It is authorised and audited as an export.
 
+mod needs;
+mod on_demand;
+
 use std::io::{self, Write};
 use std::path::Path;
 
+#[doc(hidden)]
+pub use on_demand::OnDemandSandbox;
 use serde::Serialize;
 use strongroom_connector::Connector;
 use strongroom_connector::sandbox::query::QuerySession;
 pub use strongroom_connector::sandbox::query::ResultSet;
-use strongroom_connector::sandbox::{SandboxRequest, Scratch};
+use strongroom_connector::sandbox::{SandboxRequest, Sandboxes, Scratch};
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_connector::target::{OnDifference, PRIVILEGES, RestoreOptions};
 use strongroom_core::entropy::random_array;
@@ -25,6 +30,8 @@ use strongroom_operations::restore::full::{FullRequest, FullRestore};
 
 /// The most characters of SQL in an audit event.
 const AUDITED_CHARS_MAX: usize = 4_000;
+
+const NO_SANDBOX: &str = "can't start a sandbox";
 
 /// How to open a snapshot for SQL.
 #[derive(Clone, Copy, Debug)]
@@ -79,34 +86,64 @@ pub struct QuerySandbox {
     _scratch: Scratch,
 }
 
+fn sandboxes<'c>(client: &'c Client, selected: &SelectedSnapshot) -> Result<&'c dyn Sandboxes, Failure> {
+    let engine = &selected.snapshot.body.engine;
+    let connector = client.connectors.for_engine(engine).filter(|it| it.sql_writer().is_some());
+    connector.and_then(Connector::sandboxes).ok_or_else(|| {
+        Failure::new(Code::Usage, format!("{engine} snapshots can't be queried with SQL"))
+            .advise("Use `strongroom search`, or `strongroom export` with --format csv or jsonl.")
+    })
+}
+
+/// Checks that this host can start a sandbox, records the export, and warns of what the snapshot lacks.
+fn admit(client: &Client, selected: &SelectedSnapshot, request: QueryRequest<'_>) -> Result<(), Failure> {
+    let (sandboxes, metadata) = (sandboxes(client, selected)?, crate::sandbox::metadata(selected)?);
+    let described = sandboxes.describe(&SandboxRequest { metadata: &metadata, programs: None });
+    let install = "Install the database server on this host, or add the directory of its programs to PATH.";
+    described.attempt(|| NO_SANDBOX).map_err(|failure| failure.advise(install))?;
+    let sql: String = request.sql.unwrap_or("interactive").trim().chars().take(AUDITED_CHARS_MAX).collect();
+    let details = Details::of_snapshot(selected, None, format!("query: {sql}"));
+    disclosure::export(client, selected, "query", request.masking, details)?;
+    if !selected.head().complete {
+        client.warn("the snapshot is incomplete, so results may be incomplete too");
+    }
+    let excluded: Vec<_> =
+        selected.snapshot.body.classes.iter().filter(|it| !it.captured).map(|it| text::shown(&it.name)).collect();
+    if !excluded.is_empty() {
+        client.warn(format!("the snapshot excludes the rows of {}", excluded.join(", ")));
+    }
+    note_omitted_columns(client, &selected.snapshot, |_| true);
+    Ok(())
+}
+
 impl QuerySandbox {
-    /// Starts a sandbox, records the export, and restores the snapshot.
+    /// Records the export, starts a sandbox, and restores the whole snapshot.
     pub fn open(client: &Client, selected: SelectedSnapshot, request: QueryRequest<'_>) -> Result<Self, Failure> {
-        let engine = &selected.snapshot.body.engine;
-        let connector = client.connectors.for_engine(engine).filter(|it| it.sql_writer().is_some());
-        let sandboxes = connector.and_then(Connector::sandboxes).ok_or_else(|| {
-            Failure::new(Code::Usage, format!("{engine} snapshots can't be queried with SQL"))
-                .advise("Use `strongroom search`, or `strongroom export` with --format csv or jsonl.")
-        })?;
-        let (metadata, what) = (crate::sandbox::metadata(&selected)?, || "can't start a sandbox");
-        let server = SandboxRequest { metadata: &metadata, programs: None };
-        let install = "Install the database server on this host, or add the directory of its programs to PATH.";
-        sandboxes.describe(&server).attempt(what).map_err(|failure| failure.advise(install))?;
-        let token = hex::encode(random_array::<4>(client.entropy.as_ref()).attempt(what)?);
+        admit(client, &selected, request)?;
+        Self::start(client, selected, request, false)?.0.ok_or_else(|| Failure::new(Code::Internal, NO_SANDBOX))
+    }
+
+    /// Starts a sandbox and restores into it. With `is_partial`, some classes read as empty; then there is no sandbox if
+    /// the others can't be loaded without them.
+    fn start(
+        client: &Client,
+        selected: SelectedSnapshot,
+        request: QueryRequest<'_>,
+        is_partial: bool,
+    ) -> Result<(Option<Self>, SelectedSnapshot), Failure> {
+        let (sandboxes, metadata) = (sandboxes(client, &selected)?, crate::sandbox::metadata(&selected)?);
+        let token = hex::encode(random_array::<4>(client.entropy.as_ref()).attempt(|| NO_SANDBOX)?);
         let parent = request.directory.map_or_else(std::env::temp_dir, Path::to_owned);
         let next = "Name a writable directory with enough space: --sandbox-dir DIR.";
-        let mut scratch = Scratch::create(&parent, &token).attempt(what).map_err(|failure| failure.advise(next))?;
-        let url = sandboxes.start(&server, &mut scratch).attempt(what)?;
-
-        let sql: String = request.sql.unwrap_or("interactive").trim().chars().take(AUDITED_CHARS_MAX).collect();
-        let details = Details::of_snapshot(&selected, None, format!("query: {sql}"));
-        disclosure::export(client, &selected, "query", request.masking, details)?;
-
+        let mut scratch = Scratch::create(&parent, &token).attempt(|| NO_SANDBOX).map_err(|it| it.advise(next))?;
+        let server = SandboxRequest { metadata: &metadata, programs: None };
+        let url = sandboxes.start(&server, &mut scratch).attempt(|| NO_SANDBOX)?;
         let (snapshot, is_complete) = (selected.head().snapshot, selected.head().complete);
         let point = RecoveryPoint::of(&selected.snapshot);
-        load(client, selected, &url, request.masking)?;
-        let session = sandboxes.read_only_session(&url).attempt(|| "can't log in to the sandbox")?;
-        Ok(Self { snapshot, point, is_complete, session, _scratch: scratch })
+        let (is_loaded, selected) = load(client, selected, &url, request.masking, is_partial)?;
+        let session = is_loaded.then(|| sandboxes.read_only_session(&url)).transpose();
+        let session = session.attempt(|| "can't log in to the sandbox")?;
+        Ok((session.map(|session| Self { snapshot, point, is_complete, session, _scratch: scratch }), selected))
     }
 
     /// Runs statements. After a failure with [`Code::Usage`], others can follow.
@@ -124,17 +161,15 @@ impl QuerySandbox {
     }
 }
 
-/// Restores and verifies the snapshot, and warns of whatever could make a result differ from the source's.
-fn load(client: &Client, selected: SelectedSnapshot, url: &str, masking: Option<Masking<'_>>) -> Result<(), Failure> {
-    if !selected.head().complete {
-        client.warn("the snapshot is incomplete, so results may be incomplete too");
-    }
-    let excluded: Vec<_> =
-        selected.snapshot.body.classes.iter().filter(|it| !it.captured).map(|it| text::shown(&it.name)).collect();
-    if !excluded.is_empty() {
-        client.warn(format!("the snapshot excludes the rows of {}", excluded.join(", ")));
-    }
-    note_omitted_columns(client, &selected.snapshot, |_| true);
+/// Restores and verifies the snapshot, and warns of whatever could make a result differ from the source's. Returns false
+/// if a partial load lacks rows.
+fn load(
+    client: &Client,
+    selected: SelectedSnapshot,
+    url: &str,
+    masking: Option<Masking<'_>>,
+    is_partial: bool,
+) -> Result<(bool, SelectedSnapshot), Failure> {
     let to = Destination {
         url,
         password_file: None,
@@ -148,19 +183,36 @@ fn load(client: &Client, selected: SelectedSnapshot, url: &str, masking: Option<
     let prepared = FullRestore::prepare(client, selected, request)?;
     let planned = prepared.plan().findings.clone();
     let (outcome, selected) = prepared.rehearse()?;
-    let findings = planned.iter().chain(outcome.findings.iter().filter(|it| !planned.contains(it)));
-    for finding in findings.filter(|it| it.severity > Severity::Info && !is_about_logins(it)) {
-        client.warn(text::shown(&format!("{}: {}", finding.subject, finding.message)));
+    let is_loaded = outcome.published && outcome.verdict.has_all_rows();
+    if is_partial && !(is_loaded && outcome.verdict.not_loaded.is_empty()) {
+        return Ok((false, selected));
     }
-    for difference in strongroom_connector::similar::merge_differences(&outcome.verdict.differences) {
+    let is_shown = |subject: &str, cause: &str| !is_partial || !may_need_other_tables(&format!("{subject} {cause}"));
+    let findings = planned.iter().chain(outcome.findings.iter().filter(|it| !planned.contains(it)));
+    for it in findings.filter(|it| it.severity > Severity::Info && !is_about_logins(it)) {
+        if is_shown(&it.subject, &it.message) {
+            client.warn(text::shown(&format!("{}: {}", it.subject, it.message)));
+        }
+    }
+    let mut differences = outcome.verdict.differences;
+    differences.retain(|it| {
+        is_shown(&it.object, &[&it.reason, &it.expected].map(|it| it.as_deref().unwrap_or_default()).join(" "))
+    });
+    for difference in strongroom_connector::similar::merge_differences(&differences) {
         client.warn(text::shown(&format!("the sandbox differs from the snapshot: {}", difference.summary())));
     }
-    if outcome.published && outcome.verdict.has_all_rows() {
-        return Ok(());
+    if is_loaded {
+        return Ok((true, selected));
     }
     let (source, id) = (&selected.source, text::short(selected.head().snapshot));
     Err(Failure::new(Code::VerdictFailed, "the rows in the sandbox differ from the snapshot's, so no query was run")
         .advise(format!("List the differences: strongroom drill run {source} --snapshot {id}")))
+}
+
+/// Whether a problem can come from tables that were left empty. A foreign key changes no result, and a query of a
+/// materialized view that could not be filled fails.
+fn may_need_other_tables(problem: &str) -> bool {
+    ["foreign key", "refer to missing rows", "materialized view"].iter().any(|it| problem.to_lowercase().contains(it))
 }
 
 /// The application never logs in to the sandbox.
