@@ -63,7 +63,9 @@ fn revert_in(options: &Revert, app: &App, to: Destination<'_>) -> Result<Exit, F
     let (shortfall, freeze, resolved) = (Cell::new(None), Cell::new(None), Cell::new(None));
     let events =
         EventRequest { suspect: options.suspect, included: &options.events, excluded: &options.excluded_events };
-    let report = revert_changes(app, &request, Scope::Options(events), &|range, subject, plan| {
+    // A freeze hook may wait for transactions that our locks would block.
+    let scope = if options.yes && !options.freeze { Scope::Consented(events) } else { Scope::Options(events) };
+    let report = revert_changes(app, &request, scope, &|range, subject, plan| {
         resolved.set(Some(range));
         shortfall.set(
             require_possible(plan).and_then(|()| require_complete_with(subject, plan, request.on_conflict, to)).err(),

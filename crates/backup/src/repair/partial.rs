@@ -53,16 +53,17 @@ mod undrop;
 mod full_class;
 mod erased_rows;
 mod delta;
+mod locked;
 
 pub use batches::Batches;
 pub use conflict::Conflict;
 #[doc(hidden)]
 pub use delta::{DeltaJob, FromDelta, why_full_restore};
 pub use error::PartialError;
-#[doc(hidden)]
-pub use execute::carry_out_locked;
 pub use execute::{Carried, Job, PartialStep, carry_out};
 pub use gather::FromSnapshot;
+#[doc(hidden)]
+pub use locked::{PlanLock, carry_out_locked, make_locked_plan, make_tried_plan};
 pub use options::{Adaptation, ColumnOfClass, LaterSnapshots, RecordVersions};
 pub use orphans::Dependencies;
 pub use plan::{
@@ -70,8 +71,6 @@ pub use plan::{
 };
 pub use planner::{ChildFact, Facts, ParentFact, TakenFact, UndeclaredFact, judge};
 pub use planning::make_plan;
-#[doc(hidden)]
-pub use planning::{PlanLock, make_locked_plan};
 pub use recovery::{Settled, settle};
 pub use rehearsal::make_rehearsed_plan;
 pub use related::{Undeclared, Written};

@@ -63,7 +63,7 @@ impl DeltaRestore<'_> {
         approve: Approve<'_>,
     ) -> Result<Option<PartialReport>, Failure> {
         let mut run = SnapshotRun::of(client, reader, reader.snapshot(client, self.snapshot)?, self.to)?;
-        run.is_consented = self.is_consented && !self.is_plan_only;
+        run.is_consented = self.is_consented;
         UploadRoute::refuse(client, &run.snapshot, "restore", &[])?;
         let (shown, engine) = (self.to.shown(client)?, &run.snapshot.body.engine);
         if self.to.open(client, |connector, _, _| Ok(connector.engine()))? != engine {

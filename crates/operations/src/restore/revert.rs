@@ -126,6 +126,8 @@ pub type ApproveRevert<'a> = &'a dyn Fn(RevertRange, &Subject, &Plan) -> Result<
 pub enum Scope<'a> {
     /// The request's filter or, if any of these options is given, whole events.
     Options(EventRequest<'a>),
+    /// The same, if nobody is asked about the plan. It is then made and tried in the transaction that commits it.
+    Consented(EventRequest<'a>),
     /// A person's selection in a list, instead of the request's filter.
     Listed(&'a Selection),
 }
@@ -299,7 +301,8 @@ fn run(
     let baseline = predecessor(reader, &first.manifest).ok().filter(|_| reapply && first.point.is_none());
     let (purpose, wanted, mut other) =
         if reapply { (Purpose::Reapply, last, first) } else { (Purpose::Revert, first, last) };
-    let run = SnapshotRun::of(client, reader, wanted, to)?;
+    let mut run = SnapshotRun::of(client, reader, wanted, to)?;
+    run.is_consented = matches!(scope, Scope::Consented(_));
     UploadRoute::refuse(client, &run.snapshot, "revert", &["--against", &text::short(other.manifest.head().snapshot)])?;
     let (view, profile, wanted) = (run.snapshot.view()?, run.profile.as_ref(), &run.snapshot.manifest);
     let adaptation = AdaptationRequest { values, ignored_columns, new_keys: false };
@@ -374,7 +377,7 @@ fn resolve(
     scope: Scope<'_>,
 ) -> Result<(ChangeFilter, Option<Choice>, Vec<String>), Failure> {
     let options = match scope {
-        Scope::Options(options) => options,
+        Scope::Options(options) | Scope::Consented(options) => options,
         Scope::Listed(selection) => {
             let (filter, details) = crate::read::incident::changes::filter(client, reader, ends, selection)?;
             return Ok((filter, None, details));

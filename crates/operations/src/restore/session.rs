@@ -8,7 +8,7 @@ use std::time::Duration;
 use strongroom_backup::repair::partial::{
     Action, Carried, Conflict, FieldStates, Job, OnConflict, Outcome, PartialError, Plan, PlanLock, PlannedRecord,
     RestoreRequest, SafetyVault, Settled, Triple, carry_out, carry_out_locked, make_locked_plan, make_plan,
-    make_rehearsed_plan, settle, why_full_restore,
+    make_rehearsed_plan, make_tried_plan, settle, why_full_restore,
 };
 use strongroom_backup::snapshot::names::NameColumns;
 use strongroom_backup::snapshot::profile::Recovery;
@@ -136,12 +136,12 @@ impl Run<'_> {
         let description = format!("planning the restore into {}", self.about.target);
         let _watch = self.client.track(Operation::Query, description, progress);
         // A restore that stops at the first rejected record is its own trial.
-        let plan = if self.is_plan_only || intention.policy().blocked == OnConflict::Skip {
-            make_rehearsed_plan(intention, target, ids, progress).map(|plan| (plan, None))
-        } else if self.is_consented {
-            make_locked_plan(intention, target, ids, progress).map(|(plan, lock)| (plan, Some(lock)))
-        } else {
-            make_plan(intention, target, ids, progress).map(|plan| (plan, None))
+        let needs_trial = self.is_plan_only || intention.policy().blocked == OnConflict::Skip;
+        let plan = match (needs_trial, self.is_consented && !self.is_plan_only) {
+            (true, true) => make_tried_plan(intention, target, ids, progress),
+            (true, false) => make_rehearsed_plan(intention, target, ids, progress).map(|plan| (plan, None)),
+            (false, true) => make_locked_plan(intention, target, ids, progress).map(|(plan, lock)| (plan, Some(lock))),
+            (false, false) => make_plan(intention, target, ids, progress).map(|plan| (plan, None)),
         };
         advised(plan, format!("can't plan the restore into {}", self.about.target))
     }

@@ -16,7 +16,7 @@ use super::assigned_ids::match_copy;
 use super::error::PartialError;
 use super::keyless::LiveCopies;
 use super::plan::{Action, Plan, PlannedRecord};
-use super::planning::{PlanLock, plan_in, rejections_of};
+use super::planning::{plan_in, rejections_of};
 use super::recovery::find_out;
 use super::request::{RestoreContext, RestoreRequest};
 use super::safety::{Outcome, SafetyCopy, SafetyVault, SavedRecord};
@@ -113,50 +113,46 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
         return Err(PartialError::Moved);
     }
     plan.findings.clone_from(&agreed.findings);
-    let written = write(job, &mut cached, &plan)?;
+    let written = write(&mut cached, &plan, job.intention, job.observer)?;
     commit(job, session, plan, written)
 }
 
-/// Carries out a plan in the transaction in which it was made.
-pub fn carry_out_locked(job: &Job<'_>, plan: &Plan, PlanLock(mut session): PlanLock) -> Result<Carried, PartialError> {
-    if !plan.is_possible() {
-        return Err(PartialError::Stopped);
-    }
-    let written = write(job, &mut CachedSession::new(session.as_mut(), job.ids, job.progress), plan)?;
-    commit(job, session, plan.clone(), written)
-}
-
 /// What a transaction has written, for its safety copy.
-struct Written {
+pub(super) struct Written {
     saved: Vec<SavedRecord>,
     context: RestoreContext,
 }
 
 /// Writes the steps of a plan, and checks the result.
-fn write(job: &Job<'_>, cached: &mut CachedSession<'_>, plan: &Plan) -> Result<Written, PartialError> {
-    let triggers = silence(cached, plan, &job.intention.context().rules)?;
-    let dangling = dangling_referrers(cached, plan, job.intention)?;
-    let copies = LiveCopies::read(cached, plan, job.intention)?;
+pub(super) fn write(
+    cached: &mut CachedSession<'_>,
+    plan: &Plan,
+    request: &dyn RestoreRequest,
+    observer: &dyn Fn(PartialStep) -> Result<(), SourceError>,
+) -> Result<Written, PartialError> {
+    let triggers = silence(cached, plan, &request.context().rules)?;
+    let dangling = dangling_referrers(cached, plan, request)?;
+    let copies = LiveCopies::read(cached, plan, request)?;
     for steps in batches(plan) {
-        (job.observer)(PartialStep::Write)?;
+        observer(PartialStep::Write)?;
         write_batch(cached, plan, steps)?;
-        advance(job.progress, steps.len())?;
+        advance(cached.progress, steps.len())?;
     }
-    (job.observer)(PartialStep::Check)?;
+    observer(PartialStep::Check)?;
     cached.session.check()?;
-    let ReadBack { saved, context, altered } = read_back(cached, plan, job.intention, &copies)?;
+    let ReadBack { saved, context, altered } = read_back(cached, plan, request, &copies)?;
     if let Some((_, error)) = altered.into_iter().next() {
         return Err(error);
     }
     // Only the triggers that fire cause a warning.
     if triggers.iter().any(|finding| finding.severity != Severity::Info) {
-        job.intention.check_side_effects(cached)?;
+        request.check_side_effects(cached)?;
     }
     Ok(Written { saved, context: RestoreContext { dangling, ids: cached.session.id_map(), ..context } })
 }
 
 /// Stores the safety copy, commits, and records the outcome.
-fn commit(
+pub(super) fn commit(
     job: &Job<'_>,
     mut session: Box<dyn LiveSession>,
     mut plan: Plan,

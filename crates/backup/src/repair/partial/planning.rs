@@ -48,24 +48,8 @@ pub(super) fn plan_with(
     Ok(plan)
 }
 
-/// The open transaction in which a plan was made. Dropping it changes nothing.
-pub struct PlanLock(pub(super) Box<dyn LiveSession>);
-
-/// Makes the plan in the transaction that will write it, so that it need not be made twice. Other writers wait meanwhile.
-pub fn make_locked_plan(
-    request: &dyn RestoreRequest,
-    target: &dyn LiveTarget,
-    ids: &IdFunctions,
-    progress: &Progress,
-) -> Result<(Plan, PlanLock), PartialError> {
-    let mut connection = undrop::connect(request, target)?;
-    let mut plan = begin_and_plan(connection.as_mut(), Intent::Write, request, ids, progress, &Rejections::new())?;
-    plan.findings.extend(request.omissions(&plan)?);
-    Ok((plan, PlanLock(connection)))
-}
-
 /// Begins a transaction, and makes a plan with the target's findings about it.
-fn begin_and_plan(
+pub(super) fn begin_and_plan(
     connection: &mut dyn LiveSession,
     intent: Intent,
     request: &dyn RestoreRequest,

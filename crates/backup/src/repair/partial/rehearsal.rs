@@ -20,6 +20,13 @@ use crate::snapshot::progress::Progress;
 /// Each rejected record that is skipped takes another trial.
 const TRIALS_MAX: usize = 1_000;
 
+pub(super) const NOT_REVERSIBLE: &str = "a rollback might not take all their effects back";
+
+/// The finding of a plan whose writes could not be tried.
+pub(super) fn not_tried(reason: &str) -> Finding {
+    Finding::warning("plan", format!("the writes were not tried, so the target may still reject them: {reason}"))
+}
+
 /// The result of a trial.
 enum Trial {
     Passed,
@@ -73,8 +80,7 @@ pub fn make_rehearsed_plan(
                 }
             }
             Some(Trial::NotPossible(reason)) => {
-                let message = format!("the writes were not tried, so the target may still reject them: {reason}");
-                plan.findings.push(Finding::warning("plan", message));
+                plan.findings.push(not_tried(&reason));
                 return Ok(plan);
             }
         }
@@ -136,7 +142,7 @@ fn begin(
     let names: Vec<_> = classes.iter().map(|it| (it.schema.name.as_str(), request.schema(&it.schema.name))).collect();
     session.describe(&names)?;
     if !session.session.can_rehearse(&classes)? {
-        return Ok(Some("a rollback might not take all their effects back"));
+        return Ok(Some(NOT_REVERSIBLE));
     }
     silence(session, plan, &request.context().rules)?;
     Ok(None)

@@ -24,7 +24,7 @@ pub(super) const VALUES_AT_ONCE: usize = 256;
 pub struct CachedSession<'s> {
     pub(super) session: &'s mut dyn LiveSession,
     pub(super) ids: &'s IdFunctions,
-    progress: &'s Progress,
+    pub(super) progress: &'s Progress,
     described: BTreeMap<String, Option<Rc<LiveClass>>>,
 }
 
