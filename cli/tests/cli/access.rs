@@ -115,6 +115,22 @@ fn approvals_stay_off_until_somebody_else_can_approve() {
 }
 
 #[test]
+fn a_stopped_room_with_approvals_does_its_routine_work_and_guards_the_rest() {
+    let (place, running) = staffed(&[("bob", "--role security-officer")]);
+    run(&place, "source set cmdb --keep last=1").done();
+    run(&place, "access set --approvals on").done();
+    running.terminate();
+
+    place.source("wiki", "CREATE TABLE page (id INTEGER PRIMARY KEY)");
+    for line in ["backup wiki", "backup cmdb", "backup cmdb", "gc --yes", "verify --read-data"] {
+        run(&place, line).done();
+    }
+    for line in ["source rm hr --yes", "source set cmdb --jurisdictions DE,FR", "access set --approvals off"] {
+        run(&place, line).ended_with(23);
+    }
+}
+
+#[test]
 fn each_sensitive_request_needs_a_second_person() {
     let (place, _running) = staffed(&[("bob", "--role security-officer")]);
     run(&place, "key add second.key --create --jurisdiction DE").done();

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use strongroom_agent_state::registered::RegisteredSource;
 use strongroom_coordinator::policy::{Caller, CallerKind};
 use strongroom_coordinator::server::{LocalError, LocalMember, LocalView};
+use strongroom_coordinator::state::access::query::needs_approvals;
 use strongroom_coordinator::state::placement::damage::{damaged_holders, impact};
 use strongroom_coordinator::state::placement::is_protected;
 use strongroom_coordinator::state::query::{self, PAGE_ROWS_MAX, Page};
@@ -101,8 +102,8 @@ impl Room {
 impl<'r> RoomCoordinator<'r> {
     /// Opens the member in a directory of the room, whose lock the caller holds.
     ///
-    /// If the owner was removed or demoted, runs and maintenance are recorded as the system's, as they are under `up`.
-    /// Requests to the operator API are still authorised as the owner's.
+    /// If the owner was removed or demoted, or would need approvals for them, runs and maintenance are recorded as the
+    /// system's, as they are under `up`. Requests to the operator API are still authorised as the owner's.
     pub(super) fn open_in(room: &'r Room, folder: &str, held: Option<FileLock>) -> Result<Self, Failure> {
         let what = || format!("can't open the room's coordinator in {folder}");
         let disk = room.disk_of(folder)?;
@@ -110,7 +111,8 @@ impl<'r> RoomCoordinator<'r> {
         let mut local = open(bootstrap::operator(room.settings())?)?;
         let Caller { kind, is_founding, .. } =
             Caller::of(local.rows(), &bootstrap::owner(room.settings())?).attempt(what)?;
-        if !is_founding && !matches!(kind, CallerKind::Operator(roles) if roles.contains(&OperatorRole::Operator)) {
+        let is_operator = matches!(kind, CallerKind::Operator(roles) if roles.contains(&OperatorRole::Operator));
+        if !is_founding && (!is_operator || needs_approvals(local.rows()).attempt(what)?) {
             drop(local);
             local = open(Actor::System)?;
         }

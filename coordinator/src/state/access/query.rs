@@ -69,6 +69,11 @@ pub fn needs_totp(rows: &Rows, subject: &Subject, cluster_ms: u64, wall: WallTim
         && !rows.get::<Authenticators>(subject)?.is_some_and(|it| it.is_verified(cluster_ms, wall)))
 }
 
+/// Whether sensitive changes need a second person's approval.
+pub fn needs_approvals(rows: &Rows) -> Result<bool, Unreadable> {
+    Ok(rows.get::<AccessSettings>(&())?.is_some_and(|it| it.needs_approvals))
+}
+
 /// Whether any approval request is stored, expired or not.
 pub fn has_requests(rows: &Rows) -> Result<bool, Unreadable> {
     Ok(!rows.list::<Approvals>(&[], None, 1)?.is_empty())
