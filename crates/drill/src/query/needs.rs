@@ -49,6 +49,9 @@ const SERVER_NAMES: [&str; 14] = [
     "system_time",
 ];
 
+/// PostgreSQL cuts longer names down to at least this many bytes, so SQL may spell such a name with any ending.
+const CUT_NAME_BYTES_MIN: usize = 60;
+
 type Words = BTreeSet<String>;
 
 /// The words of a text in lower case, so that neither quotes nor case matter.
@@ -56,9 +59,11 @@ fn words(text: &str) -> impl Iterator<Item = String> {
     text.split(|it: char| !it.is_alphanumeric() && it != '_').filter(|it| !it.is_empty()).map(str::to_lowercase)
 }
 
-/// The words of the last part of a qualified name.
+/// The words of the last part of a qualified name that any mention of it must have.
 fn short_name(name: &str) -> Words {
-    words(name.rsplit('.').next().unwrap_or(name)).collect()
+    let name = name.rsplit('.').next().unwrap_or(name);
+    let certain = words(name).count().saturating_sub(usize::from(name.len() >= CUT_NAME_BYTES_MIN));
+    words(name).take(certain).collect()
 }
 
 struct Object {
@@ -131,7 +136,9 @@ impl Catalog {
     fn names_behind(&self, sql: &str) -> Option<Words> {
         let lines: Vec<&str> = sql.lines().filter(|line| !line.trim_start().starts_with("--")).collect();
         let is_plain = |statement: &str| words(statement).next().is_none_or(|it| PLAIN_STATEMENTS.contains(&&*it));
-        if !lines.join("\n").split(';').all(is_plain) || sql.to_lowercase().contains("u&\"") {
+        // An escaped name is not spelled out, and a name in one of MySQL's executable comments may run into its version.
+        let hides_names = ["u&\"", "/*!", "/*m!"].iter().any(|it| sql.to_lowercase().contains(it));
+        if hides_names || !lines.join("\n").split(';').all(is_plain) {
             return None;
         }
         let (mut named, mut left): (Words, Vec<&Object>) = (words(sql).collect(), self.objects.iter().collect());
@@ -193,9 +200,20 @@ mod tests {
             ("SELECT total(1)", all),
             ("SELECT reltuples FROM pg_class", all),
             ("SELECT 1; EXECUTE prepared", all),
+            ("SELECT * FROM /*!50000ci*/", all),
         ] {
             assert_eq!(needed(&objects, all, sql), expected, "{sql}");
         }
+    }
+
+    #[test]
+    fn a_name_that_the_server_cuts_short_is_recognised() {
+        let (table, view) = ("t".repeat(63), format!("the {}", "v".repeat(59)));
+        let keys = [format!("relation s.{table}"), format!("relation s.\"{view}\""), "relation s.ci".to_owned()];
+        let objects = [(&*keys[0], "{}"), (&*keys[1], r#"{"query": "TABLE s.ci"}"#), (&*keys[2], "{}")];
+        let classes = format!("s.ci,s.{table}");
+        assert_eq!(needed(&objects, &classes, &format!("TABLE {table}_2026")), format!("s.{table}"));
+        assert_eq!(needed(&objects, &classes, &format!("TABLE \"{view}_2026\"")), classes);
     }
 
     #[test]
