@@ -31,6 +31,11 @@ pub trait DeltaTarget: Send + Sync {
     /// After the commit: advances sequences to the snapshot's positions, and recomputes what the server derives from
     /// rows. It can be repeated. The findings name what failed.
     fn catch_up(&self, snapshot: &Outline) -> Result<Vec<Finding>, SourceError>;
+
+    /// The statements of [`Self::catch_up`] that must be repeated after an undo.
+    fn refreshes(&self, _snapshot: &Outline) -> Result<Vec<String>, SourceError> {
+        Ok(Vec::new())
+    }
 }
 
 /// The finding for a statement of [`DeltaTarget::catch_up`] that the server refused.

@@ -215,8 +215,14 @@ fn postgres_compares_definitions_by_meaning_and_notices_what_triggers_write() {
         };
 
         cluster.psql("copy", "UPDATE device SET height = 50 WHERE id = 1; REFRESH MATERIALIZED VIEW total");
-        assert_prints(&delta(&as_owner).done(), &["Verified"]);
+        let first = delta(&as_owner).done();
+        assert_prints(&first, &["Verified"]);
         assert_eq!(state(), "24|20|0");
+        let undo = first.out.lines().find_map(|line| line.split_once("strongroom restore --undo ")).unwrap().1;
+        let undo = format!("restore --undo {} --to {as_owner} --yes", undo.split(' ').next().unwrap());
+        assert_prints(&run(&place, &undo).done(), &["REFRESH MATERIALIZED VIEW"]);
+        delta(&as_owner).done();
+        assert_prints(&delta(&as_owner).done(), &["20 unchanged", "sequences"]);
 
         cluster.psql("copy", "INSERT INTO device VALUES (21, 'active', 1)");
         assert_prints(&delta(&as_owner).ended_with(1), &["public.log differs", "--replace instead of --delta"]);

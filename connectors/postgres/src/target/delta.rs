@@ -58,4 +58,8 @@ impl DeltaTarget for PostgresTarget {
         }
         Ok(findings)
     }
+
+    fn refreshes(&self, snapshot: &Outline) -> Result<Vec<String>, SourceError> {
+        Ok(state::refreshes(&Contents::parse(&snapshot.blobs)?).into_iter().map(|it| it.sql).collect())
+    }
 }

@@ -101,6 +101,12 @@ impl DeltaRestore<'_> {
         if let Some(report) = &mut report {
             let failed = |error| vec![Finding::incomplete("sequences and materialized views", format!("{error}"))];
             report.carried.findings.extend(target.catch_up(&outline).unwrap_or_else(failed));
+            if !report.carried.has_written() {
+                report
+                    .carried
+                    .findings
+                    .push(Finding::note("sequences", "any that are behind the snapshot are advanced"));
+            }
         }
         Ok(report)
     }

@@ -349,7 +349,7 @@ pub fn require_possible(plan: &Plan) -> Result<(), Failure> {
     }
     if let Some(refusal) = plan.refusals.first() {
         return Err(Failure::new(Code::TargetFailed, format!("can't restore {refusal}")).advise(
-            "Remove the cause in the target, leave the class out, or restore the full snapshot into a new database. \
+            "Remove the cause in the target, restore only other classes, or restore the full snapshot into a new database. \
              If the source's login is read-only, store one that may write: strongroom source set NAME --write-url URL \
              --write-password-file FILE",
         ));

@@ -20,7 +20,7 @@ use strongroom_connector::delta::{DeltaTarget, Outline};
 use strongroom_connector::live::{Intent, LiveClass, LiveReference, LiveTarget};
 use strongroom_connector::row::{Row, Value};
 use strongroom_connector::source::{CaptureOptions, Finding};
-use strongroom_core::profile::Profile;
+use strongroom_core::profile::{Profile, RebuildStep};
 use strongroom_core::record::{ClassSchema, ColumnId, KeyPlan, KeySpec};
 
 use self::digests::Digests;
@@ -40,6 +40,9 @@ const NEEDS_FULL: &str = "a full restore is needed";
 
 /// Definitions that a refusal names.
 const DIFFERENCES_SHOWN_MAX: usize = 5;
+
+/// The number under which a plan counts the records of all classes that are equal, and therefore not in the plan.
+const EQUAL_CLASSES: usize = usize::MAX;
 
 /// The snapshot wins everywhere. A reference that the engine does not check may be broken, because it is so in the snapshot.
 const POLICY: Policy =
@@ -115,8 +118,11 @@ where
         }
         let rules = job.profile.iter().flat_map(|profile| &profile.classes);
         let secrets = rules.filter_map(|(name, it)| Some((name.clone(), it.secret.clone()?))).collect();
-        let context =
-            RestoreContext { secrets, rebuild_steps: rebuild_steps_of(job.view)?, ..RestoreContext::default() };
+        let why = "the delta restore has refreshed it, and an undo does not";
+        let refresh = |step| RebuildStep { classes: vec!["*".to_owned()], step, why: why.to_owned() };
+        let mut rebuild_steps = rebuild_steps_of(job.view)?;
+        rebuild_steps.extend(job.target.refreshes(job.outline)?.into_iter().map(refresh));
+        let context = RestoreContext { secrets, rebuild_steps, ..RestoreContext::default() };
         Ok(Self { job, classes, writable, context })
     }
 
@@ -288,6 +294,7 @@ where
         let mut gathered = Gathered { findings, ..Gathered::default() };
         let stored: u64 = self.job.view.classes().map(|class| class.entry().records).sum();
         let equal = stored.saturating_sub(deltas.iter().map(|it| it.wanted.len() as u64).sum());
+        let in_equal_classes = stored.saturating_sub(deltas.iter().map(|it| it.records).sum());
         let names: Vec<_> = deltas.iter().map(|it| (it.class.schema.name.as_str(), Some(&it.class.schema))).collect();
         session.describe(&names)?;
         deltas.into_iter().try_for_each(|delta| add_class(session, &mut gathered, delta))?;
@@ -298,6 +305,7 @@ where
         if differing > equal {
             return refused(needs_full(format!("most records differ ({differing} of {})", differing + equal)));
         }
+        gathered.unchanged.extend(gathered.refusals.is_empty().then_some((EQUAL_CLASSES, in_equal_classes)));
         Ok(gathered)
     }
 

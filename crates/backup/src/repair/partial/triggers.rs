@@ -46,7 +46,7 @@ pub(super) fn silence(
     } else if asker.session.silence()? {
         Noise::Silenced
     } else {
-        Noise::Fires("the login may not disable them".to_owned())
+        Noise::Fires("the login may not disable them without SET ON PARAMETER session_replication_role".to_owned())
     };
     Ok(written
         .iter()
