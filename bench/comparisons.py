@@ -2,6 +2,8 @@
 
 import shlex
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from cluster import Cluster, owner_prefix
@@ -54,14 +56,23 @@ def pg_restore(bench: Workbench) -> None:
     server.drop_database(RESTORED)
 
 
-def pg_basebackup(bench: Workbench) -> None:
-    """Backup and recovery, on a server that has only the live database, because pg_basebackup copies all of them."""
+@contextmanager
+def physical_copy(bench: Workbench) -> Iterator[Cluster]:
+    """A server that has only the live database, because a physical backup copies all of them."""
     server = Cluster(bench.scratch("physical"))
     _base_backup(bench.corpus.cluster, server, ["-Fp", "--no-sync"])
     try:
         server.start()
         for database in (TEMPLATE, RESTORED):
             server.drop_database(database)
+        yield server
+    finally:
+        server.stop()
+
+
+def pg_basebackup(bench: Workbench) -> None:
+    """Backup and recovery."""
+    with physical_copy(bench) as server:
         room = Strongroom(server, bench.scratch("beside-physical"), binary=bench.program)
         for _ in bench.runs:
             server.query(LIVE, "CHECKPOINT")
@@ -75,8 +86,6 @@ def pg_basebackup(bench: Workbench) -> None:
             bench.add("basebackup-wall", backup.cost.wall_seconds)
             bench.add("basebackup-stored", backup.stored_bytes)
             bench.add("basebackup-recovery", restore(room, server, backup).wall_seconds)
-    finally:
-        server.stop()
 
 
 def _base_backup(server: Cluster, target: Cluster, options: list[str]) -> float:

@@ -66,7 +66,11 @@ class Strongroom:
 
     def restore(self, snapshot: str, database: str, *options: str) -> Cost:
         """Restores into `database`, which must be empty; the verdict must be that all is equal."""
-        cost, summary = self._ask("restore", snapshot, "--to", self._cluster.url(database), "--yes", *options)
+        return self.restore_into(snapshot, self._cluster.url(database), *options)
+
+    def restore_into(self, snapshot: str, url: str, *options: str) -> Cost:
+        """The same for any target."""
+        cost, summary = self._ask("restore", snapshot, "--to", url, "--yes", *options)
         _require(summary.get("root_equal") is True, "the restored records differ", summary)
         return cost
 
@@ -92,9 +96,17 @@ class Strongroom:
 
     def revert(self, snapshot: str, field: str, expected: int) -> tuple[Cost, str]:
         """Reverts a snapshot's changes of one field; returns the cost of the command, and the id for its undo."""
-        cost, summary = self._ask("revert", snapshot, "--field", field, "--to", SOURCE, "--yes")
-        _require(summary["root_equal"] and summary["records_written"] == expected, "the revert is incomplete", summary)
-        return cost, summary["restore"]
+        cost = self._call("revert", snapshot, "--field", field, "--to", SOURCE, "--yes", "--json")
+        summaries = [it for it in map(json.loads, cost.output.splitlines()) if it["message_type"] == "summary"]
+        is_whole = sum(it["records_written"] for it in summaries if it["root_equal"]) == expected
+        _require(is_whole, "the revert is incomplete", summaries)
+        return cost, summaries[-1]["restore"]
+
+    def query(self, sql: str, expected: str) -> float:
+        """Runs SQL with one result on the newest snapshot; returns the seconds."""
+        cost, document = self._ask("query", f"{SOURCE}@latest", sql)
+        _require(document["results"][0]["rows"] == [[expected]], "the answer is wrong", document)
+        return cost.wall_seconds
 
     def undo(self, restore: str) -> Cost:
         """Undoes a revert or a record restore."""

@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 
 import comparisons
+import pgbackrest
 import release
 import scaling
 from cluster import ClusterError
@@ -31,6 +32,7 @@ PARTS: dict[str, Callable[[Workbench], None]] = {
     "pg_dump": comparisons.pg_dump,
     "pg_restore": comparisons.pg_restore,
     "pg_basebackup": comparisons.pg_basebackup,
+    "pgbackrest": pgbackrest.compare,
     **{f"sources-{mode}": partial(scaling.sources, mode=mode) for mode in ("up", "stopped", "cluster")},
     "large": scaling.large,
 }
@@ -69,7 +71,7 @@ def main() -> int:
         for name in options.parts:
             bench.samples.clear()
             PARTS[name](bench)
-            holds &= bench.publish("speed", (*SPEED_FIGURES, *release.FULL_FIGURES), SIZES)
+            holds &= bench.publish("speed", (*SPEED_FIGURES, *release.FULL_FIGURES, *pgbackrest.FIGURES), SIZES)
     return 0 if holds else 1
 
 

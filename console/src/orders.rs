@@ -125,7 +125,7 @@ impl Order {
                     is_plan_only,
                 };
                 let scope = Scope::Options(EventRequest { suspect: *suspect, included, excluded });
-                revert::revert_changes(client, &request, scope, &|_, subject, plan| is_own(subject, plan))
+                revert::revert_changes(client, &request, scope, &|_, subject, plan| is_own(subject, plan), None)
             }
             Work::Undo(restore) => {
                 let request = UndoRequest { restore: &restore.to_string(), to, on_conflict, is_plan_only };

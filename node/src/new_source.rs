@@ -8,6 +8,7 @@ use strongroom_operations::govern::policy::Terms;
 use strongroom_operations::installation::coordinator::Coordinator;
 use strongroom_operations::installation::stored_policy::KeyChange;
 use strongroom_operations::installation::write_login;
+use strongroom_operations::protect::failover::warm::change::WarmStandbyChange;
 use strongroom_operations::sources::add::Addition;
 use strongroom_operations::sources::set::{self, SourceChange, SourcePlan, SourceUpdate};
 use strongroom_operations::sources::thresholds::ThresholdChange;
@@ -94,6 +95,8 @@ pub struct SourceChanges<'a> {
     pub write: WriteLoginUpdate<'a>,
     /// The new interval of its default drill.
     pub drill: Option<&'a str>,
+    /// Turns its warm standby on or off.
+    pub warm_standby: Option<bool>,
 }
 
 impl SourceChanges<'_> {
@@ -105,8 +108,19 @@ impl SourceChanges<'_> {
         confirm: &dyn Fn(&SourcePlan<'_>) -> Result<bool, Failure>,
     ) -> Result<SourceChange, Failure> {
         let drill = self.drill.map(|interval| DrillChange::plan(client, name, interval)).transpose()?;
-        let mut change = if drill.is_some() && self.update.is_empty() && self.write == WriteLoginUpdate::default() {
-            Coordinator::look(client)?.source_rows(Some(name))?;
+        let plan_warm = |is_on| {
+            if is_on {
+                WarmStandbyChange::turn_on(client, name, &self.update)
+            } else {
+                WarmStandbyChange::turn_off(client, name)
+            }
+        };
+        let warm = self.warm_standby.map(plan_warm).transpose()?;
+        let is_only_here = self.update.is_empty() && self.write == WriteLoginUpdate::default();
+        let mut change = if is_only_here && (drill.is_some() || warm.is_some()) {
+            if drill.is_some() {
+                Coordinator::look(client)?.source_rows(Some(name))?;
+            }
             let done = confirm(&SourcePlan { residency: &[], retention: &[] })?;
             SourceChange { source: name.to_owned(), changes: Vec::new(), residency: None, done, has_connection: false }
         } else {
@@ -114,6 +128,11 @@ impl SourceChanges<'_> {
         };
         drill.as_ref().filter(|_| change.done).map(|it| it.save(client)).transpose()?;
         change.changes.extend(drill.as_ref().map(DrillChange::change));
+        warm.as_ref().filter(|_| change.done).map(|it| it.apply(client)).transpose()?;
+        change.changes.extend(warm.as_ref().and_then(WarmStandbyChange::change));
+        if self.warm_standby == Some(true) {
+            warn_of_key(client, "the warm standby is refreshed");
+        }
         Ok(change)
     }
 }
@@ -142,12 +161,16 @@ impl DrillChange {
     /// Schedules it, and says what it needs if the key has a passphrase.
     pub fn save(&self, client: &Client) -> Result<(), Failure> {
         self.drill.save(client)?;
-        if let Some(failure) = key_problem(client) {
-            client.warn(format!(
-                "the drill runs only if `up` can open the key: {}. If it has a passphrase, start `up` with --passphrase-file FILE",
-                failure.chain().join(": ")
-            ));
-        }
+        warn_of_key(client, "the drill runs");
         Ok(())
+    }
+}
+
+fn warn_of_key(client: &Client, what: &str) {
+    if let Some(failure) = key_problem(client) {
+        client.warn(format!(
+            "{what} only if `up` can open the key: {}. If it has a passphrase, start `up` with --passphrase-file FILE",
+            failure.chain().join(": ")
+        ));
     }
 }

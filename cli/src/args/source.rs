@@ -128,6 +128,15 @@ pub(crate) struct SourceSet {
     /// Read the password for --standby-url from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_STANDBY_PASSWORD_FILE", requires = "standby_url")]
     pub(crate) standby_password_file: Option<PathBuf>,
+    /// On the standby's host: keep its database restored after each snapshot, so that a failover applies only the rest
+    #[arg(long, env = "STRONGROOM_WARM_STANDBY")]
+    pub(crate) warm_standby: bool,
+    /// Stop refreshing the standby's database, and leave it as it is
+    #[arg(long, env = "STRONGROOM_NO_WARM_STANDBY", conflicts_with = "warm_standby")]
+    pub(crate) no_warm_standby: bool,
+    /// Key file or key provider with which this host decrypts snapshots for --warm-standby [default: the room's]
+    #[arg(long, value_name = "FILE|URL", env = "STRONGROOM_KEY")]
+    pub(crate) key: Option<PathBuf>,
     /// Product profile: a name, a file, `auto` or `none`
     #[arg(long, value_name = "NAME|PATH", env = "STRONGROOM_PROFILE")]
     pub(crate) profile: Option<String>,

@@ -9,6 +9,7 @@ use strongroom_agent::daemon::{Verb, carry_out};
 use strongroom_drill::schedule;
 use strongroom_host::Notify;
 use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::Client;
 use strongroom_operations::installation::coordinator::Coordinator;
 use strongroom_operations::installation::coordinator::agents::{self, Revocable, find};
 use strongroom_proto::operators::v1::AgentRow;
@@ -65,7 +66,9 @@ fn daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Run(_) => "the agent failed",
     };
     if let Verb::Run(options) = verb {
-        schedule::start(app, options.folder.clone())?;
+        let mut client = Client::clone(app);
+        client.location.agent = Some(options.folder.clone());
+        schedule::start(&client, options.folder.clone())?;
     }
     carry_out(verb, &app.machine(), &Notify::of_this_process()).attempt(|| what)?;
     if let Verb::Enrol(options) = verb {

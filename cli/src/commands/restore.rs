@@ -9,6 +9,7 @@ mod login;
 mod partial;
 pub(crate) mod report;
 pub(super) mod revert;
+mod series;
 mod set;
 mod tiers;
 mod whole;

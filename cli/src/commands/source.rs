@@ -95,6 +95,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
 /// Changes a source.
 pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
     let app = app.at(&options.asked.cluster).with_agent(&options.keeper).with_policy_key(&options.signing);
+    let app = app.with_key(options.key.as_ref().filter(|_| options.warm_standby));
     let update = ConnectionUpdate {
         url: options.url.as_deref(),
         password_file: options.password_file.as_deref(),
@@ -119,8 +120,12 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
         time_zone: options.time_zone.as_deref(),
         continuous: (options.continuous || options.no_continuous).then_some(options.continuous),
     };
-    let changes =
-        SourceChanges { update, write: options.recovery.write_login(), drill: options.recovery.drill.as_deref() };
+    let changes = SourceChanges {
+        update,
+        write: options.recovery.write_login(),
+        drill: options.recovery.drill.as_deref(),
+        warm_standby: (options.warm_standby || options.no_warm_standby).then_some(options.warm_standby),
+    };
     let change = changes.apply(&app, name, &ask)?;
     show_change(options, &app, &change);
     output.document(Schema::SourceChange, &change);

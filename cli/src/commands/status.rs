@@ -26,6 +26,7 @@ use strongroom_operations::protect::status::journal::{self, UncoveredClass};
 use strongroom_operations::protect::status::model::{
     AgentSeen, AuditSeen, CertificateSeen, DepotSeen, GapSeen, MemberSeen, Overview, RegionSeen, SourceSeen,
 };
+use strongroom_operations::protect::status::warm_standby::WarmStandbySeen;
 use strongroom_operations::protect::status::{self, residency, retention};
 
 use crate::app::App;
@@ -165,8 +166,13 @@ fn rendered(overview: &Overview, findings: &[Finding]) -> String {
         overview.term,
         text::shown(leader)
     )];
-    let tables =
-        [members(&overview.members, &overview.leader), sources(overview), journals(overview), agents(&overview.agents)];
+    let tables = [
+        members(&overview.members, &overview.leader),
+        sources(overview),
+        journals(overview),
+        warm_standbys(overview),
+        agents(&overview.agents),
+    ];
     page.extend(tables.iter().filter(|table| !table.is_empty()).map(|table| format!("\n{}", table.render(false))));
     page.push(format!("\n{}\n{}", depots(&overview.depots), audit(overview.audit)));
     conclude(page, overview, findings)
@@ -223,6 +229,15 @@ fn window_ends(from: WallTime, until: WallTime, gaps: &[GapSeen]) -> [String; 2]
         let is_in_gap = gaps.iter().any(|gap| gap.from < rounded && gap.until.is_none_or(|end| rounded < end));
         if (from..=until).contains(&rounded) && !is_in_gap { text::time(rounded) } else { exact.to_string() }
     })
+}
+
+fn warm_standbys(overview: &Overview) -> Table {
+    let mut table = Table::new(&["source", "warm standby holds", "taken", "verified", "#recovery time"]);
+    for (source, it) in overview.sources.iter().filter_map(|source| Some((source, WarmStandbySeen::of(source)?))) {
+        let [taken, verified] = [it.taken, it.verified].map(text::time);
+        table.row([source.name.clone(), text::short(&it.snapshot), taken, verified, text::span(it.recovery_time)]);
+    }
+    table
 }
 
 fn journals(overview: &Overview) -> Table {

@@ -3,6 +3,7 @@
 mod moves;
 mod standby_access;
 mod storage;
+mod warm;
 
 use std::path::Path;
 use std::process::Command;

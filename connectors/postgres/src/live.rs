@@ -226,6 +226,11 @@ impl LiveSession for PostgresSession {
         self.read(class, &sql, ids, take)
     }
 
+    fn row_versions_digest(&mut self, class: &str) -> Result<Option<String>, SourceError> {
+        let digest = "pg_catalog.concat(pg_catalog.count(*), ' ', pg_catalog.sum(pg_catalog.hashtext(xmin::text)))";
+        Ok(self.session.texts(&format!("SELECT {digest} FROM ONLY {}", table_of(class)))?.pop())
+    }
+
     fn apply(&mut self, class: &LiveClass, change: &Change<'_>) -> Result<(), SourceError> {
         self.rejection = None;
         let done = match change {

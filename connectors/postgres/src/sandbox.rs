@@ -32,6 +32,9 @@ const SETTINGS: [&str; 7] = [
     "maintenance_work_mem=256MB",
 ];
 
+/// With these, a load writes no WAL, and nothing waits for the disk.
+const VOLATILE: [&str; 4] = ["wal_level=minimal", "max_wal_senders=0", "fsync=off", "full_page_writes=off"];
+
 pub(crate) struct PostgresSandboxes;
 
 impl Sandboxes for PostgresSandboxes {
@@ -40,20 +43,11 @@ impl Sandboxes for PostgresSandboxes {
     }
 
     fn start(&self, request: &SandboxRequest<'_>, scratch: &mut Scratch) -> Result<String, SourceError> {
-        let (_, programs) = installation(request)?;
-        let directory = scratch.path().to_owned();
-        let data = directory.join("data");
-        let options = ["--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync", "-D"];
-        scratch.run(Command::new(programs.join("initdb")).args(options).arg(&data))?;
-        let encoded = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
-        let host = encoded(&directory.to_string_lossy());
-        let url = format!("postgres://postgres@{host}:5432/{}", encoded(&request.metadata.database));
-        let endpoint = Endpoint::parse(&url, None)?;
-        let mut server = Command::new(programs.join("postgres"));
-        server.arg("-D").arg(&data).arg("-k").arg(&directory).args(SETTINGS.iter().flat_map(|it| ["-c", it]));
-        let is_ready = || directory.join(".s.PGSQL.5432").exists() && maintenance(&endpoint).is_ok();
-        scratch.serve(&mut server, StopSignal::Quit, is_ready)?;
-        Ok(url)
+        start_server(request, scratch, &[])
+    }
+
+    fn start_volatile(&self, request: &SandboxRequest<'_>, scratch: &mut Scratch) -> Result<String, SourceError> {
+        start_server(request, scratch, &VOLATILE)
     }
 
     fn exists(&self, url: &str, options: &ConnectOptions) -> Result<bool, SourceError> {
@@ -97,6 +91,23 @@ impl Sandboxes for PostgresSandboxes {
         let refused = findings.iter().filter(|it| it.subject == PRIVILEGES).map(|it| it.message.clone());
         Some(differences.iter().filter(|it| is_about_access(it)).map(Difference::summary).chain(refused).collect())
     }
+}
+
+fn start_server(request: &SandboxRequest<'_>, scratch: &mut Scratch, more: &[&str]) -> Result<String, SourceError> {
+    let (_, programs) = installation(request)?;
+    let directory = scratch.path().to_owned();
+    let data = directory.join("data");
+    let options = ["--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync", "-D"];
+    scratch.run(Command::new(programs.join("initdb")).args(options).arg(&data))?;
+    let encoded = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
+    let host = encoded(&directory.to_string_lossy());
+    let url = format!("postgres://postgres@{host}:5432/{}", encoded(&request.metadata.database));
+    let endpoint = Endpoint::parse(&url, None)?;
+    let mut server = Command::new(programs.join("postgres"));
+    server.arg("-D").arg(&data).arg("-k").arg(&directory).args(SETTINGS.iter().chain(more).flat_map(|it| ["-c", it]));
+    let is_ready = || directory.join(".s.PGSQL.5432").exists() && maintenance(&endpoint).is_ok();
+    scratch.serve(&mut server, StopSignal::Quit, is_ready)?;
+    Ok(url)
 }
 
 /// Creates a login without any rights in a sandbox, and returns its URL. The name must need no quoting.

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use rusqlite::OpenFlags;
 use strongroom_connector::comparison::Comparison;
 use strongroom_connector::delta::{DeltaTarget, Outline};
-use strongroom_connector::source::{CaptureOptions, Finding, Source, SourceError};
+use strongroom_connector::fingerprint::Fingerprint;
+use strongroom_connector::source::{CaptureOptions, Finding, NativeBlob, Source, SourceError};
+use strongroom_core::error::Code;
 
 use crate::connect::{failed, open, open_in_memory};
 use crate::counters;
@@ -13,14 +15,26 @@ use crate::load::restore_sequences;
 use crate::source::SqliteSource;
 use crate::target::SqliteTarget;
 
+impl SqliteTarget {
+    fn blobs(&self, snapshot: &Outline) -> Result<Vec<NativeBlob>, SourceError> {
+        let options = CaptureOptions { readers: 1, records_only: true, ..CaptureOptions::default() };
+        let view = self.as_source(snapshot)?.open(&options)?;
+        let blobs = view.blobs()?;
+        view.close().map(|_| blobs)
+    }
+}
+
 impl DeltaTarget for SqliteTarget {
     fn compare(&self, snapshot: &Outline) -> Result<Comparison, SourceError> {
         self.refuse_access_options(snapshot.options)?;
-        let options = CaptureOptions { readers: 1, records_only: true, ..CaptureOptions::default() };
-        let view = self.as_source(snapshot)?.open(&options)?;
-        let differences = Comparison::exact(&snapshot.blobs, &view.blobs()?).differences;
-        view.close()?;
+        let differences = Comparison::exact(&snapshot.blobs, &self.blobs(snapshot)?).differences;
         Ok(Comparison { differences, ..Comparison::default() })
+    }
+
+    fn definitions(&self, snapshot: &Outline) -> Result<Fingerprint, SourceError> {
+        let blob = self.blobs(snapshot)?.into_iter().find(|blob| blob.role == "fingerprint");
+        Fingerprint::from_blob(&blob.map(|it| it.content).unwrap_or_default())
+            .map_err(|error| SourceError::engine(Code::Internal, "sqlite_schema", error.to_string()))
     }
 
     fn as_source(&self, _: &Outline) -> Result<Box<dyn Source>, SourceError> {

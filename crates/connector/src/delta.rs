@@ -3,6 +3,7 @@
 use strongroom_core::record::ClassSchema;
 
 use crate::comparison::Comparison;
+use crate::fingerprint::Fingerprint;
 use crate::source::{Finding, NativeBlob, Source, SourceError, SourceMetadata};
 use crate::target::RestoreOptions;
 
@@ -23,6 +24,9 @@ pub trait DeltaTarget: Send + Sync {
     /// Compares the definitions. Anybody may have changed them, so only a different notation is tolerated. The notes also
     /// announce what [`Self::catch_up`] does.
     fn compare(&self, snapshot: &Outline) -> Result<Comparison, SourceError>;
+
+    /// Its own definitions. They stay the same while only its rows and sequences change.
+    fn definitions(&self, snapshot: &Outline) -> Result<Fingerprint, SourceError>;
 
     /// The database as a source that reads by the snapshot's schemas. It must work while another connection has locked
     /// the tables against writes.

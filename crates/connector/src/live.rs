@@ -440,6 +440,13 @@ pub trait LiveSession {
     /// Gives all rows of a class.
     fn scan(&mut self, class: &LiveClass, ids: &IdFunctions, take: &mut RowConsumer<'_>) -> Result<(), SourceError>;
 
+    /// A text that changes with every write to a class, including those of this transaction. `None` if the engine can't
+    /// compute one faster than it returns the rows.
+    #[doc(hidden)]
+    fn row_versions_digest(&mut self, _class: &str) -> Result<Option<String>, SourceError> {
+        Ok(None)
+    }
+
     /// Makes one change.
     fn apply(&mut self, class: &LiveClass, change: &Change<'_>) -> Result<(), SourceError>;
 

@@ -32,6 +32,12 @@ pub trait Sandboxes: Send + Sync {
     /// Starts a target in a scratch directory, and returns its URL.
     fn start(&self, request: &SandboxRequest<'_>, scratch: &mut Scratch) -> Result<String, SourceError>;
 
+    /// The same for a target whose restore time is not measured, so that it need not survive a crash.
+    #[doc(hidden)]
+    fn start_volatile(&self, request: &SandboxRequest<'_>, scratch: &mut Scratch) -> Result<String, SourceError> {
+        self.start(request, scratch)
+    }
+
     /// Whether the database or directory at a URL exists.
     fn exists(&self, url: &str, options: &ConnectOptions) -> Result<bool, SourceError>;
 

@@ -200,6 +200,32 @@ pub trait Load: Send + Sync {
     /// Loads one class; lanes work side by side, one thread a lane.
     fn load(&self, lane: usize, class: &ClassSchema, feed: &mut RecordFeed<'_>) -> Result<u64, SourceError>;
 
+    /// Whether several lanes should load a large class at once. It `is_dominant` if one lane would still be loading it
+    /// long after the others have loaded the rest.
+    #[doc(hidden)]
+    fn shares(&self, _class: &ClassSchema, _is_dominant: bool) -> bool {
+        false
+    }
+
+    /// Loads a range of the records of such a class. Returns false if the target has refused any.
+    #[doc(hidden)]
+    fn load_share(&self, _lane: usize, _class: &ClassSchema, _feed: &mut RecordFeed<'_>) -> Result<bool, SourceError> {
+        Ok(false)
+    }
+
+    /// Follows the last share, with the number of records in all. Without one, a share was refused: the class must then be
+    /// emptied, because [`Self::load`] loads it again.
+    #[doc(hidden)]
+    fn end_shares(&self, _lane: usize, _class: &ClassSchema, _records: Option<u64>) -> Result<(), SourceError> {
+        Ok(())
+    }
+
+    /// Runs while the rows are read back: builds and checks what [`Self::after_data`] has left. It changes no rows.
+    #[doc(hidden)]
+    fn beside_verification(&self) -> Result<(), SourceError> {
+        Ok(())
+    }
+
     /// Builds indexes, constraints, triggers, sequences and grants. Findings name what the target could not take.
     fn after_data(&self) -> Result<Vec<Finding>, SourceError> {
         Ok(Vec::new())

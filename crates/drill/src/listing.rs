@@ -7,7 +7,8 @@ use strongroom_model::drills::{DRILL_ACTION, ReportDrill};
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
 use strongroom_operations::installation::coordinator::{Coordinator, history, rows};
-use strongroom_operations::protect::status::drills::DrillSeen;
+use strongroom_operations::protect::failover::warm;
+use strongroom_operations::protect::status::drills::{self, DrillSeen};
 
 use crate::schedule::{self, ScheduledLine};
 
@@ -44,7 +45,8 @@ pub fn list(client: &Client, source: Option<&str>, is_history: bool) -> Result<D
         return Err(rows::unknown(name, &sources.into_keys().collect::<Vec<_>>()));
     }
     sources.retain(|name, _| source.is_none_or(|wanted| wanted == name));
-    let untested = sources.iter().filter(|(_, row)| row.drills.is_empty()).map(|(name, _)| name.clone()).collect();
+    let untested =
+        sources.iter().filter(|(_, row)| drills::results(row).next().is_none()).map(|(name, _)| name.clone()).collect();
     let mut scheduled = schedule::list(client)?;
     scheduled
         .retain(|it| sources.iter().any(|(name, row)| source.is_none() || [name, &row.set].contains(&&it.subject)));
@@ -56,7 +58,7 @@ pub fn list(client: &Client, source: Option<&str>, is_history: bool) -> Result<D
         history::read_period(&mut coordinator, None, |entry| {
             let report =
                 Some(&entry).filter(|it| it.action == DRILL_ACTION).and_then(|it| ReportDrill::from_object(&it.object));
-            results.extend(report.and_then(|report| {
+            results.extend(report.filter(|it| it.kind.as_str() != warm::NAME).and_then(|report| {
                 Some(DrillLine {
                     source: (*names.get(report.source.to_string().as_str())?).to_owned(),
                     result: DrillSeen::of_event(&report, entry.time),
@@ -67,9 +69,8 @@ pub fn list(client: &Client, source: Option<&str>, is_history: bool) -> Result<D
         })?;
     } else {
         for (source, row) in sources {
-            let line =
-                |it| DrillLine { source: source.clone(), result: DrillSeen::from(it), operator: None, event: None };
-            results.extend(row.drills.into_iter().map(line));
+            let line = |result| DrillLine { source: source.clone(), result, operator: None, event: None };
+            results.extend(drills::results(&row).map(line));
         }
     }
     results.sort_by_key(|line| std::cmp::Reverse(line.result.time));

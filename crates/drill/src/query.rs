@@ -137,7 +137,7 @@ impl QuerySandbox {
         let next = "Name a writable directory with enough space: --sandbox-dir DIR.";
         let mut scratch = Scratch::create(&parent, &token).attempt(|| NO_SANDBOX).map_err(|it| it.advise(next))?;
         let server = SandboxRequest { metadata: &metadata, programs: None };
-        let url = sandboxes.start(&server, &mut scratch).attempt(|| NO_SANDBOX)?;
+        let url = sandboxes.start_volatile(&server, &mut scratch).attempt(|| NO_SANDBOX)?;
         let (snapshot, is_complete) = (selected.head().snapshot, selected.head().complete);
         let point = RecoveryPoint::of(&selected.snapshot);
         let (is_loaded, selected) = load(client, selected, &url, request.masking, is_partial)?;

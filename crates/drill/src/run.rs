@@ -199,7 +199,7 @@ impl<'a> Runner<'a> {
         result.sandbox = Some(plan.description.clone());
         let sandbox = trial.sandbox.insert(plan.start()?);
         let mut measure = |result: &mut SourceResult| {
-            self.recovery += client.clock.monotonic().since(began);
+            self.recovery += member.warm_recovery_time().unwrap_or_else(|| client.clock.monotonic().since(began));
             result.rto_ms = Some(text::ms(self.recovery));
         };
         let broken = if drill.playbook.kind == Kind::Records && sandbox.live().is_ok() {

@@ -6,6 +6,7 @@
 mod deadline;
 mod scheduler;
 mod server_version;
+mod warm_standbys;
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +20,7 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_operations::Client;
 use strongroom_operations::govern::policy::Text;
-use strongroom_operations::installation::secret;
+use strongroom_operations::protect::failover::warm::SavedAccess;
 
 use crate::playbook::is_playbook;
 use crate::{Drill, DrillPlan, Kind, Overrides, listing};
@@ -44,10 +45,8 @@ struct Scheduled {
     /// The schedule as it was typed.
     schedule: String,
     added: WallTime,
-    endpoints: Vec<String>,
-    identity: Option<PathBuf>,
-    key: Option<PathBuf>,
-    reader_site: Option<String>,
+    #[serde(flatten)]
+    access: SavedAccess,
     /// Whether its first run follows the source's first snapshot, instead of waiting for a slot.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     starts_early: bool,
@@ -225,24 +224,8 @@ impl Scheduled {
             return Err(Failure::new(Code::Usage, format!("the schedule `{schedule}` never runs"))
                 .advise("Give an interval such as --every 1w."));
         }
-        let absolute = |path: &Option<PathBuf>| {
-            let resolve = |it: &PathBuf| {
-                if secret::provider_url(it).is_some() { Ok(it.clone()) } else { std::path::absolute(it) }
-            };
-            path.as_ref().map(resolve).transpose().attempt(|| "can't determine the current directory")
-        };
-        let location = &client.location;
-        Ok(Self {
-            drill,
-            cadence,
-            schedule,
-            added: now,
-            endpoints: location.endpoints.clone(),
-            identity: absolute(&location.identity)?,
-            key: absolute(&location.key)?,
-            reader_site: location.reader_site.clone(),
-            starts_early: false,
-        })
+        let access = SavedAccess::of(&client.location)?;
+        Ok(Self { drill, cadence, schedule, added: now, access, starts_early: false })
     }
 }
 

@@ -17,6 +17,8 @@ use strongroom_operations::installation::depots::CatalogSource;
 use strongroom_operations::installation::schedule::Schedule;
 use strongroom_operations::network::depots::read_from;
 use strongroom_operations::protect::failover::target::{LocalStandby, Readiness};
+use strongroom_operations::protect::failover::warm::reported;
+use strongroom_operations::protect::status::warm_standby::{self, WarmStandbySeen};
 use strongroom_operations::protect::{failover, status};
 use strongroom_operations::read::point;
 use strongroom_operations::read::reader::SelectedSnapshot;
@@ -182,7 +184,7 @@ impl Member {
             // The journal changes no owners or grants, so it is not replayed again.
             standby.readiness(client, self.open_outside(client, selector, region)?, options)
         };
-        let (Readiness { problems, unchecked }, is_occupied) = match check(false) {
+        let (Readiness { problems, unchecked }, is_occupied) = match check(standby.is_warm(client)?) {
             Err(failure) if failure.code() == Code::TargetNotEmpty => (check(true)?, true),
             readiness => (readiness?, false),
         };
@@ -196,6 +198,25 @@ impl Member {
             &problems,
             format!("the standby's database is ready for the restore; {unchecked}"),
         ))
+    }
+
+    /// The recovery time of the source's warm standby, which a failover would take instead of that of a full restore.
+    pub(super) fn warm_recovery_time(&self) -> Option<Duration> {
+        reported::recovery_time(&self.row).filter(|_| self.lost_region.is_some())
+    }
+
+    fn warm_standby_check(&self, client: &Client) -> Result<Option<Check>, Failure> {
+        if let Some(it) = warm_standby::finding(&mut Coordinator::look(client)?, &self.row, client.clock.wall())? {
+            return Ok(Some(Check { next: Some(it.next), ..Check::of(CheckKind::Failover, false, it.message) }));
+        }
+        Ok(WarmStandbySeen::of_row(&self.row).map(|it| {
+            let (id, taken, time) = (text::short(&it.snapshot), text::time(it.taken), text::span(it.recovery_time));
+            Check::of(
+                CheckKind::Failover,
+                true,
+                format!("it holds {id}, taken {taken}; its recovery time of {time} is the RTO"),
+            )
+        }))
     }
 
     /// For the loss of a region: whether the source can fail over, and whether the coordinator keeps its quorum.
@@ -222,6 +243,7 @@ impl Member {
                 check => check?,
             };
             checks.push(check.named("target"));
+            checks.extend(self.warm_standby_check(client)?.map(|it| it.named("warm standby")));
         }
         let members = status::gather(&mut Coordinator::look(client)?, client.clock.as_ref())?.members;
         let voters = || members.iter().filter(|member| member.part == "voter");

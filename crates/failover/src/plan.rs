@@ -140,6 +140,17 @@ impl SourcePlan {
 
 /// The plans of the sources that the loss of a region affects, in the order in which they are restored.
 pub fn plan(region: &str, sources: &[Source], rates: &Rates) -> Vec<SourcePlan> {
+    plan_with(region, sources, rates, &BTreeMap::new())
+}
+
+/// The same with the recovery times of warm standbys, by the source's name.
+#[doc(hidden)]
+pub fn plan_with(
+    region: &str,
+    sources: &[Source],
+    rates: &Rates,
+    warm: &BTreeMap<String, Duration>,
+) -> Vec<SourcePlan> {
     let mut ordered: Vec<&Source> = sources.iter().collect();
     ordered.sort_by_key(|it| (it.agent.region != region, Reverse(it.priority), it.rto, &it.name));
     // A standby restores one source at a time.
@@ -153,7 +164,8 @@ pub fn plan(region: &str, sources: &[Source], rates: &Rates) -> Vec<SourcePlan> 
         let recovery = restore.map(|(standby, snapshot)| {
             let has_local_copy = snapshot.holders.iter().any(|(_, at)| *at == standby.region);
             let busy = busy_for.entry(&standby.name).or_default();
-            *busy = busy.saturating_add(rates.restore_time(snapshot.size, has_local_copy));
+            let measured = warm.get(&source.name).copied();
+            *busy = busy.saturating_add(measured.unwrap_or_else(|| rates.restore_time(snapshot.size, has_local_copy)));
             *busy
         });
         let Storage { lost_depots, new_depots, has_compliant_home } = storage(region, source);

@@ -17,9 +17,12 @@ pub mod preview;
 mod plan_filter;
 pub mod rescue_hint;
 pub mod revert;
+#[doc(hidden)]
+pub mod series;
 mod session;
 pub mod set;
 mod snapshot_run;
+pub(crate) mod standby;
 pub mod summary;
 mod target_source;
 pub mod tiers;

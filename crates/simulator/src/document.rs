@@ -50,6 +50,15 @@ pub struct Document {
     pub faults: Vec<Fault>,
 }
 
+/// The table `[warm_standbys]`, which is read beside the rest of a [`Document`].
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WarmStandbys {
+    /// The recovery time of each source that has a warm standby.
+    pub warm_standbys: BTreeMap<String, Seconds>,
+}
+
 /// The table `[failover]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -237,7 +246,16 @@ fn is_default<T: Default + PartialEq>(table: &T) -> bool {
 impl Document {
     /// The document as TOML, followed by example faults in comments.
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
+        self.to_toml_with(&WarmStandbys::default())
+    }
+
+    /// The same with the warm standbys of its sources.
+    #[doc(hidden)]
+    pub fn to_toml_with(&self, warm: &WarmStandbys) -> Result<String, toml::ser::Error> {
         let mut text = toml::to_string(self)?;
+        if !warm.warm_standbys.is_empty() {
+            text = format!("{text}\n{}", toml::to_string(warm)?);
+        }
         text.push_str("\n# Example faults. Uncomment those to rehearse; docs/guides/simulate.md lists all keys.\n");
         for fault in self.example_faults() {
             text.push_str("\n# [[faults]]\n");

@@ -9,6 +9,7 @@ mod topology;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use serde::Deserialize as _;
 use strongroom_failover::estimate::Rates;
 use strongroom_failover::placement::Settings;
 
@@ -19,7 +20,7 @@ pub(crate) use sources::Source;
 pub(crate) use topology::Topology;
 
 use self::error::{Invalid, KeyPath};
-use crate::document::{self, Document};
+use crate::document::{self, Document, WarmStandbys};
 use crate::limits::{self, DAY_S};
 use crate::table::{FaultKey, SourceKey, Table};
 use crate::text::grouped;
@@ -70,8 +71,14 @@ impl Scenario {
             let problem = format!("the scenario is larger than {} MiB", limits::SCENARIO_BYTES_MAX >> 20);
             return Err(ScenarioError { line: None, key: None, problem });
         }
-        let document = toml::from_str(text).map_err(|error| ScenarioError::of_toml(&error, text))?;
-        Self::validate(&document).map_err(|invalid| invalid.locate(text))
+        let parse = || -> Result<_, toml::de::Error> {
+            let mut table = toml::de::DeTable::parse(text)?;
+            let warm = WarmStandbys::deserialize(toml::de::Deserializer::from(table.clone()))?;
+            table.get_mut().remove("warm_standbys");
+            Ok((Document::deserialize(toml::de::Deserializer::from(table))?, warm))
+        };
+        let (document, warm) = parse().map_err(|error| ScenarioError::of_toml(&error, text))?;
+        Self::validate(&document, &warm).map_err(|invalid| invalid.locate(text))
     }
 
     /// The seeds that the scenario asks for.
@@ -87,11 +94,11 @@ impl Scenario {
         Ok(Seeds(1..=count))
     }
 
-    fn validate(document: &Document) -> Result<Self, Invalid> {
+    fn validate(document: &Document, warm: &WarmStandbys) -> Result<Self, Invalid> {
         let duration = KeyPath::of("duration");
         let duration_ms = duration.seconds(document.duration, DAY_S, limits::DURATION_S)? * 1_000;
         let topology = Topology::validate(document)?;
-        let sources = sources::validate(document, &topology)?;
+        let sources = sources::validate(document, warm, &topology)?;
         let snapshots: u64 = sources.rows().map(|source| duration_ms / source.every_ms).sum();
         if snapshots > limits::SNAPSHOTS_MAX {
             let (found, max) = (grouped(snapshots), grouped(limits::SNAPSHOTS_MAX));

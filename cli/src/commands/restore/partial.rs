@@ -9,10 +9,11 @@ use strongroom_operations::restore::after_restore::AfterRestore;
 use strongroom_operations::restore::freeze::Freeze;
 use strongroom_operations::restore::partial::{Narrowing, PartialRequest, restore_narrowed};
 use strongroom_operations::restore::revert::RevertRange;
-use strongroom_operations::restore::undo::{UndoRequest, undo};
+use strongroom_operations::restore::undo::{UndoRequest, undo_all};
 use strongroom_operations::restore::{AdaptationRequest, Destination, PartialReport, Subject, require_possible};
 
 use super::document;
+use super::series::Transactions;
 use crate::app::App;
 use crate::args::{ConflictRule, Restore};
 use crate::commands::point;
@@ -23,17 +24,14 @@ use crate::render::text;
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     let (to, is_plan_only) = (super::destination(options, options.target()), options.plan);
     let on_conflict = options.on_conflict.map(Into::into);
-    let (refusal, freeze) = (Cell::new(None), Cell::new(None));
+    let (refusal, series) = (Cell::new(None), Transactions::new(app, to, !is_consented(options), false));
     let approve = |subject: &Subject, plan: &Plan| {
-        refusal.set(require_possible(plan).err());
-        let mut hooks = options.freeze.then(|| Freeze::prepare(app, &[&subject.source])).transpose()?;
-        let is_approved = approve(options, app, subject, plan)?;
-        hooks.as_mut().filter(|_| is_approved).map(Freeze::start).transpose()?;
-        freeze.set(hooks);
-        Ok(is_approved)
+        refusal.set(require_possible(plan).err().or(refusal.take().filter(|_| series.position().is_some())));
+        series.decide(options.freeze, subject, &|asks| show(options, app, subject, plan, asks))
     };
     let report = if let Some(restore) = &options.undo {
-        undo(app, &UndoRequest { restore, to, on_conflict, is_plan_only }, &approve)?
+        let request = UndoRequest { restore, to, on_conflict, is_plan_only };
+        undo_all(app, &request, &approve, &series, is_consented(options) && !options.freeze)?
     } else {
         let is_whole = is_whole_object(options, app)?;
         let request = PartialRequest {
@@ -52,14 +50,18 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         let adaptation = AdaptationRequest { values, ignored_columns, new_keys: *new_keys };
         restore_narrowed(app, &request, adaptation, Narrowing { fields, conditions }, &approve)?
     };
-    let Some(report) = report else {
+    let concluded = match report {
+        Some(it) => {
+            Some((conclude(app, &to, &it, series.freeze.take(), None)?, it.carried.plan.count(Action::Skipped)))
+        }
+        None => series.finish()?.map(|exit| (exit, series.skipped.get())),
+    };
+    let Some((exit, left)) = concluded else {
         // A plan fails where the restore would.
         let refusal = refusal.take().inspect(|failure| app.output.found(failure));
         return Ok(refusal.map_or(Exit::Done, |failure| Exit::Found(failure.code())));
     };
-    let exit = conclude(app, &to, &report, freeze.take(), None)?;
     // An undo skips changed records by default, which the user did not ask for.
-    let left = report.carried.plan.count(Action::Skipped);
     if left == 0 || options.undo.is_none() || on_conflict.is_some() {
         return Ok(exit);
     }
@@ -96,6 +98,14 @@ pub(super) fn conclude(
 
 /// Shows the plan, and asks before something is overwritten or deleted.
 pub(super) fn approve(options: &Restore, app: &App, subject: &Subject, plan: &Plan) -> Result<bool, Failure> {
+    show(options, app, subject, plan, true)
+}
+
+fn is_consented(options: &Restore) -> bool {
+    options.yes || options.on_conflict == Some(ConflictRule::Overwrite)
+}
+
+fn show(options: &Restore, app: &App, subject: &Subject, plan: &Plan, asks: bool) -> Result<bool, Failure> {
     let (output, to) = (&app.output, &super::destination(options, options.target()).shell_word(app));
     let Subject { source, target, .. } = subject;
     output.say(if let Some(restore) = subject.undoes {
@@ -120,7 +130,7 @@ pub(super) fn approve(options: &Restore, app: &App, subject: &Subject, plan: &Pl
         return Ok(false);
     }
     require_possible(plan)?;
-    let is_consented = options.yes || options.on_conflict == Some(ConflictRule::Overwrite);
+    let is_consented = !asks || is_consented(options);
     if plan.is_destructive() && !is_consented {
         let question = format!("Overwrite or delete records in {target}?");
         super::confirm(&question, "the restore would overwrite or delete records")?;

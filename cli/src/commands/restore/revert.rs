@@ -7,7 +7,6 @@ use strongroom_backup::repair::partial::Plan;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::read::events::EventRequest;
-use strongroom_operations::restore::freeze::Freeze;
 use strongroom_operations::restore::revert::{
     RevertRange, RevertRequest, Scope, require_complete_with, revert_changes,
 };
@@ -16,6 +15,7 @@ use strongroom_operations::restore::{Destination, Subject, require_possible};
 use strongroom_report::csv;
 
 use super::document;
+use super::series::Transactions;
 use crate::app::App;
 use crate::args::revert::Revert;
 use crate::commands::confirm::confirm;
@@ -59,43 +59,50 @@ fn revert_in(options: &Revert, app: &App, to: Destination<'_>) -> Result<Exit, F
         on_conflict: options.on_conflict.map(Into::into),
         is_plan_only: options.plan || options.csv,
     };
+    let (series, shortfall) = (Transactions::new(app, to, !options.yes, options.csv), Cell::new(None));
     let to = &to.shell_word(app);
-    let (shortfall, freeze, resolved) = (Cell::new(None), Cell::new(None), Cell::new(None));
     let events =
         EventRequest { suspect: options.suspect, included: &options.events, excluded: &options.excluded_events };
     // A freeze hook may wait for transactions that our locks would block.
     let scope = if options.yes && !options.freeze { Scope::Consented(events) } else { Scope::Options(events) };
-    let report = revert_changes(app, &request, scope, &|range, subject, plan| {
-        resolved.set(Some(range));
-        shortfall.set(
-            require_possible(plan).and_then(|()| require_complete_with(subject, plan, request.on_conflict, to)).err(),
-        );
-        let mut hooks = options.freeze.then(|| Freeze::prepare(app, &[&subject.source])).transpose()?;
-        let is_approved = approve(options, app, range, subject, plan, to)?;
-        hooks.as_mut().filter(|_| is_approved).map(Freeze::start).transpose()?;
-        freeze.set(hooks);
-        Ok(is_approved)
-    })?;
-    let exit =
-        report.map(|it| super::partial::conclude(app, &request.to, &it, freeze.take(), resolved.get())).transpose()?;
+    let approve = |range, subject: &Subject, plan: &Plan| {
+        series.range.set(Some(range));
+        let complete = || require_complete_with(subject, plan, request.on_conflict, to);
+        let earlier = shortfall.take().filter(|_| series.position().is_some_and(|it| it.number > 1));
+        shortfall.set(earlier.or_else(|| require_possible(plan).and_then(|()| complete()).err()));
+        series.decide(options.freeze, subject, &|asks| {
+            let shown =
+                Shown { range, subject, plan, to, has_header: series.position().is_none_or(|it| it.number == 1) };
+            approve(options, app, &shown, asks)
+        })
+    };
+    let exit = match revert_changes(app, &request, scope, &approve, Some(&series))? {
+        Some(it) => Some(super::partial::conclude(app, &request.to, &it, series.freeze.take(), series.range.get())?),
+        None => series.finish()?,
+    };
     let shortfall = shortfall.take().inspect(|failure| app.output.found(failure));
     Ok(shortfall.map(|failure| Exit::Found(failure.code())).or(exit).unwrap_or(Exit::Done))
 }
 
-fn approve(
-    options: &Revert,
-    app: &App,
+/// A plan, and how it is printed.
+struct Shown<'a> {
     range: RevertRange,
-    subject: &Subject,
-    plan: &Plan,
-    to: &str,
-) -> Result<bool, Failure> {
+    subject: &'a Subject,
+    plan: &'a Plan,
+    /// The shell words after `--to`.
+    to: &'a str,
+    /// Whether its CSV starts with the names of the columns.
+    has_header: bool,
+}
+
+fn approve(options: &Revert, app: &App, shown: &Shown<'_>, asks: bool) -> Result<bool, Failure> {
+    let Shown { range, subject, plan, to, .. } = *shown;
     let output = &app.output;
     if options.csv {
         for finding in &plan.findings {
             output.note(text::shown(&format!("{}: {}", finding.subject, finding.message)));
         }
-        let error = write_csv(app, subject, plan).err().filter(|error| error.kind() != ErrorKind::BrokenPipe);
+        let error = write_csv(app, shown).err().filter(|error| error.kind() != ErrorKind::BrokenPipe);
         return error
             .map_or(Ok(false), |error| Err(Failure::because(Code::VolumeFailed, "can't write the plan", error)));
     }
@@ -110,7 +117,7 @@ fn approve(
         return Ok(false);
     }
     require_possible(plan)?;
-    if !options.yes && !plan.steps.is_empty() {
+    if asks && !options.yes && !plan.steps.is_empty() {
         let question = format!("Write these changes into {}?", subject.target);
         confirm(&question, "the revert would change records", "nothing was changed")?;
     }
@@ -157,8 +164,10 @@ fn show_plan(output: &Output, range: RevertRange, subject: &Subject, plan: &Plan
     }
 }
 
-fn write_csv(app: &App, subject: &Subject, plan: &Plan) -> std::io::Result<()> {
-    let mut out = BufWriter::new(stdout_sink());
-    write_fields(subject, plan, subject.reveals_secrets(app, plan), |row| out.write_all(csv::line(row).as_bytes()))?;
+fn write_csv(app: &App, &Shown { subject, plan, has_header, .. }: &Shown<'_>) -> std::io::Result<()> {
+    let (mut out, mut is_shown) = (BufWriter::new(stdout_sink()), has_header);
+    write_fields(subject, plan, subject.reveals_secrets(app, plan), |row| {
+        if std::mem::replace(&mut is_shown, true) { out.write_all(csv::line(row).as_bytes()) } else { Ok(()) }
+    })?;
     out.flush()
 }

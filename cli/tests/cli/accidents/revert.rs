@@ -237,12 +237,30 @@ fn wrong_input_changes_nothing_and_names_the_next_step() {
 }
 
 #[test]
-fn slow_a_revert_above_the_limit_is_refused_with_a_way_to_split_it() {
+fn a_revert_above_the_limit_takes_several_transactions_and_one_undo() {
     let it = Register::new();
-    it.save("WITH RECURSIVE n(i) AS (SELECT 4 UNION ALL SELECT i + 1 FROM n WHERE i < 250004) INSERT INTO ci (id) SELECT i FROM n");
-    let ran = it.run("revert app@latest").ended_with(1);
-    assert!(ran.err.contains("250001 records") && ran.err.contains("--part 1/2 to --part 2/2"), "{ran:?}");
-    assert_eq!(it.values("id").split(' ').count(), 250_004);
+    it.save(
+        "WITH RECURSIVE n(i) AS (SELECT 4 UNION ALL SELECT i + 1 FROM n WHERE i < 9000)
+         INSERT INTO ci (id, owner, state) SELECT i, 'ann', printf('%8000d', i) FROM n",
+    );
+    it.save("UPDATE ci SET owner = 'nobody'");
+    it.edit("UPDATE ci SET owner = 'dee' WHERE id = 77");
+    let damaged = || it.query("SELECT count(*) || '' FROM ci WHERE owner = 'nobody'");
+    let asked = it.0.run(&["revert", "app@latest", "--to", "app"]);
+    assert!(asked.out.contains("Transaction 4 of 4") && asked.err.contains("--yes"), "{asked:?}");
+    assert_eq!(damaged(), "8999");
+
+    let ran = it.run("revert app@latest").ended_with(3);
+    assert!(ran.out.contains("Wrote 8,999 records in 4 transactions") && ran.err.contains("ci:77"), "{ran:?}");
+    assert_eq!(damaged(), "0");
+    let undo_all = |ran: &Ran| {
+        let id = ran.out.split_once("all: strongroom restore --undo ").unwrap().1.split(' ').next().unwrap();
+        it.run(&format!("restore --undo {id}")).done()
+    };
+    let undone = undo_all(&ran);
+    assert_eq!(damaged(), "8999");
+    undo_all(&undone);
+    assert_eq!((damaged(), it.query("SELECT owner FROM ci WHERE id = 77")), ("0".to_owned(), "dee".to_owned()));
 }
 
 #[test]

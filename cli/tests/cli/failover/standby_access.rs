@@ -7,7 +7,7 @@ use crate::cluster::site::Site;
 use crate::harness::Ran;
 
 /// A cluster in which only the source `app` has a standby.
-fn protected(url: &str, standby_url: &str) -> Site {
+pub(super) fn protected(url: &str, standby_url: &str) -> Site {
     let site = with_standby();
     site.daemons.wait_for("a removal", |it| it.ask(&["source", "rm", "cmdb", "--yes"]).code == Some(0));
     site.protect("app", url, "a1", 2);

@@ -3,6 +3,7 @@
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::comparison::Comparison;
 use strongroom_connector::delta::{DeltaTarget, Outline};
+use strongroom_connector::fingerprint::Fingerprint;
 use strongroom_connector::source::{Finding, Source, SourceError};
 
 use super::{MysqlTarget, compare, programs};
@@ -33,6 +34,13 @@ impl DeltaTarget for MysqlTarget {
             notes.push(Caveat::NotCompared.note("definers", "the target keeps its own, and the status of its events"));
         }
         Ok(Comparison { differences: compare::with_existing(&expected, &found), notes, ..Comparison::default() })
+    }
+
+    fn definitions(&self, _: &Outline) -> Result<Fingerprint, SourceError> {
+        let found = programs::read(&mut self.open_existing()?, &self.endpoint.database, &Names::default())?;
+        let mut fingerprint = found.fingerprint();
+        fingerprint.objects.retain(|object, _| !object.starts_with("grant "));
+        Ok(fingerprint)
     }
 
     fn as_source(&self, snapshot: &Outline) -> Result<Box<dyn Source>, SourceError> {

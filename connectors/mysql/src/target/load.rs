@@ -231,6 +231,18 @@ fn clear(session: &mut Session, database: &str, is_selected: fn(&str) -> bool) -
     )
 }
 
+impl MysqlLoad {
+    /// The table of a class, if its rows can be inserted in any order and deleted again, and change no definition.
+    fn plain_table(&self, class: &ClassSchema) -> Option<&Table> {
+        let name = quote::table_of(&class.name);
+        let object = self.plan.definitions.objects.iter().find(|it| it.kind == Kind::Table && it.name == name)?;
+        let (sql, loaded) = (String::from_utf8_lossy(&object.sql), self.plan.names.loaded(&name));
+        let is_plain = sql.contains("ENGINE=InnoDB") && !sql.contains("SYSTEM VERSIONING") && !sql.contains('?');
+        let is_refused = self.refused.iter().any(|it| it.object == format!("table {name}"));
+        self.tables.iter().find(|table| table.name == loaded).filter(|_| is_plain && !is_refused && !class.is_keyless())
+    }
+}
+
 impl Load for MysqlLoad {
     fn load(&self, lane: usize, class: &ClassSchema, feed: &mut RecordFeed<'_>) -> Result<u64, SourceError> {
         let name = self.plan.names.loaded(&quote::table_of(&class.name));
@@ -257,6 +269,27 @@ impl Load for MysqlLoad {
                 Ok(0)
             }
         }
+    }
+
+    /// InnoDB has no faster way for one connection.
+    fn shares(&self, class: &ClassSchema, _is_dominant: bool) -> bool {
+        !self.workers.is_empty() && self.plain_table(class).is_some()
+    }
+
+    fn load_share(&self, lane: usize, class: &ClassSchema, feed: &mut RecordFeed<'_>) -> Result<bool, SourceError> {
+        let Some(table) = self.plain_table(class) else { return Ok(false) };
+        let execute = &|statement: &[u8]| self.on_connection(lane, |session| session.execute(statement));
+        let insertion = Insertion { plan: &self.plan, class, table, packet_bytes_max: self.packet_bytes_max, execute };
+        match insertion.run(feed) {
+            // One connection alone meets no deadlock, and reports any other cause.
+            Err(SourceError::Stopped) => Err(SourceError::Stopped),
+            inserted => Ok(inserted.is_ok()),
+        }
+    }
+
+    fn end_shares(&self, lane: usize, class: &ClassSchema, records: Option<u64>) -> Result<(), SourceError> {
+        let Some(table) = self.plain_table(class).filter(|_| records.is_none()) else { return Ok(()) };
+        Ok(self.on_connection(lane, |session| session.execute(format!("DELETE FROM {}", quote::name(&table.name))))?)
     }
 
     fn after_data(&self) -> Result<Vec<Finding>, SourceError> {

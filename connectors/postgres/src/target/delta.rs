@@ -2,6 +2,7 @@
 
 use strongroom_connector::comparison::Comparison;
 use strongroom_connector::delta::{DeltaTarget, Outline, unfinished};
+use strongroom_connector::fingerprint::Fingerprint;
 use strongroom_connector::source::{Finding, Source, SourceError};
 
 use super::compare::{self, Context};
@@ -37,6 +38,11 @@ impl DeltaTarget for PostgresTarget {
         let refreshes = state::refreshes(&contents).into_iter();
         notes.extend(refreshes.map(|it| Finding::note(it.subject, "are computed again after the commit")));
         Ok(Comparison { differences, notes, ..Comparison::default() })
+    }
+
+    fn definitions(&self, snapshot: &Outline) -> Result<Fingerprint, SourceError> {
+        let has_raw_encoding = Contents::parse(&snapshot.blobs)?.dialect.encoding.is_some();
+        fingerprint::read(&mut self.open_existing("''")?, has_raw_encoding)
     }
 
     fn as_source(&self, snapshot: &Outline) -> Result<Box<dyn Source>, SourceError> {

@@ -1,4 +1,4 @@
-//! Loads rows with `COPY`, one class per worker at a time, while indexes of finished classes are built in parallel.
+//! Loads rows with `COPY` on several connections, while indexes of finished classes are built in parallel.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -15,12 +15,13 @@ use tokio_postgres::error::SqlState;
 use super::contents::Contents;
 use super::location::Place;
 use super::pool::{Pool, Task};
+use super::post_data::Deferred;
 use super::publish::Site;
 use super::routing::Routing;
 use super::schedule::Schedule;
 use super::statement::{Runner, Statement};
 use super::step::Step;
-use super::table::{Origin, TargetTable, load_table};
+use super::table::{Origin, TargetTable, load_table, table_name};
 use super::{finish, large_objects, post_data, publish, sequences, statistics};
 use crate::large_objects::LARGE_OBJECT_CLASS;
 use crate::options::PostgresOptions;
@@ -70,6 +71,7 @@ pub(super) struct PostgresLoad {
     /// Closed once all rows are in, so that verification finds free connections.
     pub(super) lanes: Vec<Mutex<Option<Session>>>,
     pub(super) pool: Mutex<Pool>,
+    pub(super) deferred: Deferred,
     /// Whether the grants have been given.
     pub(super) is_finished: AtomicBool,
 }
@@ -81,11 +83,8 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Load for PostgresLoad {
     fn load(&self, lane: usize, class: &ClassSchema, feed: &mut RecordFeed<'_>) -> Result<u64, SourceError> {
-        let ended =
-            || SourceError::engine(Code::Internal, self.site.at.to_string(), "rows arrived after the end of the data");
-        // Under a connection limit there are fewer connections than loaders.
-        let mut lane = locked(self.lanes.get(lane % self.lanes.len().max(1)).ok_or_else(ended)?);
-        let session = lane.as_mut().ok_or_else(ended)?;
+        let mut lane = self.lane(lane)?;
+        let session = lane.as_mut().ok_or_else(|| self.ended())?;
         if class.name == LARGE_OBJECT_CLASS {
             return large_objects::load(session, class, feed);
         }
@@ -105,6 +104,35 @@ impl Load for PostgresLoad {
             self.build_beside(&class.name, analyze);
         }
         Ok(loaded)
+    }
+
+    /// One connection freezes the rows as it loads them, and without replicas it writes no WAL. That is usually faster.
+    fn shares(&self, class: &ClassSchema, is_dominant: bool) -> bool {
+        let is_own = self.tables.get(&class.name).is_some_and(|table| table.origin == Origin::Created);
+        let writes_wal = || locked(&self.main).texts("SHOW wal_level").is_ok_and(|level| level != ["minimal"]);
+        is_dominant && is_own && self.builds_early(&class.name) && self.lanes.len() > 1 && writes_wal()
+    }
+
+    fn load_share(&self, lane: usize, class: &ClassSchema, feed: &mut RecordFeed<'_>) -> Result<bool, SourceError> {
+        let mut lane = self.lane(lane)?;
+        let (session, table) = lane.as_mut().zip(self.tables.get(&class.name)).ok_or_else(|| self.ended())?;
+        let loaded = load_table(session, class, &TargetTable { origin: Origin::Shared, ..table.clone() }, feed);
+        if session.take_copy_error().is_some_and(|state| REFUSED_ROW.contains(&state)) {
+            return session.batch("ROLLBACK").map(|()| false);
+        }
+        loaded.map(|_| true).map_err(|error| error.about(&class.name))
+    }
+
+    fn end_shares(&self, lane: usize, class: &ClassSchema, records: Option<u64>) -> Result<(), SourceError> {
+        let mut lane = self.lane(lane)?;
+        let session = lane.as_mut().ok_or_else(|| self.ended())?;
+        let Some(records) = records else { return session.batch(&format!("TRUNCATE ONLY {}", table_name(class))) };
+        self.build_beside(&class.name, statistics::analyze_loaded(session, class, records)?);
+        Ok(())
+    }
+
+    fn beside_verification(&self) -> Result<(), SourceError> {
+        post_data::complete(self, &mut locked(&self.main))
     }
 
     fn after_data(&self) -> Result<Vec<Finding>, SourceError> {
@@ -146,6 +174,15 @@ impl Load for PostgresLoad {
 }
 
 impl PostgresLoad {
+    fn ended(&self) -> SourceError {
+        SourceError::engine(Code::Internal, self.site.at.to_string(), "rows arrived after the end of the data")
+    }
+
+    /// Under a connection limit there are fewer connections than loaders.
+    fn lane(&self, lane: usize) -> Result<MutexGuard<'_, Option<Session>>, SourceError> {
+        self.lanes.get(lane % self.lanes.len().max(1)).map(locked).ok_or_else(|| self.ended())
+    }
+
     /// Counts the records of a class that is not loaded, and returns the number written.
     fn skip(&self, class: &ClassSchema, feed: &mut RecordFeed<'_>, reason: String) -> Result<u64, SourceError> {
         let records = feed(&mut |_| Ok(()))?;
@@ -162,7 +199,7 @@ impl PostgresLoad {
     fn build_beside(&self, class: &str, analyze: Task) {
         let own =
             self.schedule.after.iter().filter(|(step, _)| step.is_early() && step.class().as_deref() == Some(class));
-        let pool = locked(&self.pool);
+        let (own, pool) = (own.filter(|(_, statement)| !self.deferred.has_index(statement)), locked(&self.pool));
         own.filter_map(|(step, statement)| task(step, statement)).for_each(|task| pool.submit(task));
         pool.submit(analyze);
     }

@@ -1,12 +1,17 @@
 //! Runs the post-data phase: remaining indexes and keys, checks, foreign keys, sequence values, triggers and policies.
+//!
+//! Plain indexes and the validation of foreign keys take no lock that conflicts with reading, so they run beside the
+//! verification of the rows.
 
 use std::collections::BTreeSet;
+use std::sync::Mutex;
 
 use strongroom_connector::source::{Finding, SourceError};
 
 use super::lexer::tokens;
 use super::load::{PostgresLoad, locked, task};
 use super::pool::{Pool, Task};
+use super::schedule::Schedule;
 use super::state;
 use super::statement::Statement;
 use super::statistics::analyze;
@@ -33,9 +38,39 @@ const ORDERED_FOREIGN_KEYS: &str = "SELECT n.nspname, t.relname, k.conname FROM 
             AND pg_index_column_has_property(i.indexrelid, 1, 'orderable')
             AND (i.indkey::int2[])[0:cardinality(k.conkey) - 1] @> k.conkey)";
 
-/// Builds what stands on the rows, and closes the pool.
+/// The work that runs beside the verification.
+#[derive(Default)]
+pub(super) struct Deferred {
+    is_allowed: bool,
+    /// The statements of the indexes.
+    indexes: BTreeSet<String>,
+    validations: Mutex<Vec<Task>>,
+}
+
+impl Deferred {
+    /// Nothing is deferred if the pool needs its connections back, or if row security would hide rows from a validation.
+    pub(super) fn of(schedule: &Schedule, has_connections: bool) -> Self {
+        let others = schedule.after.iter().filter(|(step, _)| step.class().is_none()).map(|(_, it)| &it.sql);
+        if !has_connections || others.clone().any(|sql| sql.contains("ROW LEVEL SECURITY")) {
+            return Self::default();
+        }
+        let mentioned: BTreeSet<_> =
+            others.flat_map(|sql| tokens(sql)).map(|token| token.name().into_owned()).collect();
+        let is_needed = |sql: &str| tokens(sql).get(2).is_none_or(|name| mentioned.contains(&*name.name()));
+        let plain = schedule.after.iter().filter(|(step, _)| matches!(step, Step::Index { is_plain: true, .. }));
+        let indexes =
+            plain.map(|(_, it)| &it.sql).filter(|sql| sql.trim_start().starts_with("CREATE INDEX ") && !is_needed(sql));
+        Self { is_allowed: true, indexes: indexes.cloned().collect(), validations: Mutex::default() }
+    }
+
+    pub(super) fn has_index(&self, statement: &Statement) -> bool {
+        self.indexes.contains(&statement.sql)
+    }
+}
+
+/// Builds what stands on the rows, except what is deferred.
 pub(super) fn build(load: &PostgresLoad, main: &mut Session) -> Result<(), SourceError> {
-    let (runner, mut pool) = (&load.runner, locked(&load.pool));
+    let (runner, pool) = (&load.runner, locked(&load.pool));
     late_indexes(load, &pool);
     pool.wait(runner, main)?;
     for checks in &load.schedule.checks {
@@ -44,13 +79,27 @@ pub(super) fn build(load: &PostgresLoad, main: &mut Session) -> Result<(), Sourc
         }
     }
     runner.run_all(main, &statements_of(load, |step| *step == Step::Attach))?;
-    foreign_keys(load, main, &pool)?;
+    *locked(&load.deferred.validations) = foreign_keys(load, main)?;
     runner.run_all(main, &state::sequences(&load.contents))?;
     advance_uncaptured_sequences(load, main)?;
-    pool.wait(runner, main)?;
-    pool.close();
+    drop(pool);
+    if !load.deferred.is_allowed {
+        complete(load, main)?;
+    }
     let is_unplaced = |step: &Step| *step != Step::Attach && step.class().is_none();
     runner.run_all(main, &statements_of(load, is_unplaced))
+}
+
+/// Builds the deferred indexes, validates the foreign keys, and closes the pool. A second call does nothing.
+pub(super) fn complete(load: &PostgresLoad, main: &mut Session) -> Result<(), SourceError> {
+    let mut pool = locked(&load.pool);
+    let indexes = load.schedule.after.iter().filter(|(_, statement)| load.deferred.has_index(statement));
+    indexes.filter_map(|(step, statement)| task(step, statement)).for_each(|task| pool.submit(task));
+    pool.wait(&load.runner, main)?;
+    validate(load, main, &pool)?;
+    pool.wait(&load.runner, main)?;
+    pool.close();
+    Ok(())
 }
 
 fn statements_of(load: &PostgresLoad, is_meant: impl Fn(&Step) -> bool) -> Vec<Statement> {
@@ -62,7 +111,7 @@ fn statements_of(load: &PostgresLoad, is_meant: impl Fn(&Step) -> bool) -> Vec<S
 fn late_indexes(load: &PostgresLoad, pool: &Pool) {
     let mut unanalysed: BTreeSet<String> =
         load.tables.keys().filter(|class| !load.builds_early(class)).cloned().collect();
-    for (step, statement) in &load.schedule.after {
+    for (step, statement) in load.schedule.after.iter().filter(|(_, it)| !load.deferred.has_index(it)) {
         if let Some(task) = task(step, statement).filter(|task| !(step.is_early() && load.builds_early(&task.table))) {
             unanalysed.extend(load.tables.contains_key(&task.table).then(|| task.table.clone()));
             pool.submit(task);
@@ -73,9 +122,8 @@ fn late_indexes(load: &PostgresLoad, pool: &Pool) {
     }
 }
 
-/// Adds foreign keys unchecked, which takes no time, and then checks them in parallel. One that rows violate stays
-/// `NOT VALID`.
-fn foreign_keys(load: &PostgresLoad, main: &mut Session, pool: &Pool) -> Result<(), SourceError> {
+/// Adds foreign keys unchecked, which takes no time. Returns the tasks that check them.
+fn foreign_keys(load: &PostgresLoad, main: &mut Session) -> Result<Vec<Task>, SourceError> {
     let mut validations = Vec::new();
     for (step, statement) in &load.schedule.after {
         let (Step::ForeignKey { in_two, .. }, Some(table)) = (step, step.class()) else { continue };
@@ -86,7 +134,12 @@ fn foreign_keys(load: &PostgresLoad, main: &mut Session, pool: &Pool) -> Result<
             _ => load.runner.run(main, statement)?,
         }
     }
-    let mut ordered = BTreeSet::new();
+    Ok(validations)
+}
+
+/// Checks the foreign keys in parallel. One that rows violate stays `NOT VALID`.
+fn validate(load: &PostgresLoad, main: &mut Session, pool: &Pool) -> Result<(), SourceError> {
+    let (validations, mut ordered) = (std::mem::take(&mut *locked(&load.deferred.validations)), BTreeSet::new());
     // Names that have no form in UTF-8 would make the query fail.
     let rows =
         if load.contents.dialect.encoding.is_none() { main.rows(ORDERED_FOREIGN_KEYS, &[])? } else { Vec::new() };

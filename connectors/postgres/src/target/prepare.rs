@@ -14,6 +14,7 @@ use super::locale::create_statement;
 use super::location::Place;
 use super::plan::Plan;
 use super::pool::Pool;
+use super::post_data::Deferred;
 use super::publish::Site;
 use super::routing::Routing;
 use super::schedule::{Schedule, TargetFacts};
@@ -131,6 +132,8 @@ fn fill(
     let builders = (0..loaders.min(spare.saturating_sub(loaders))).map(|_| session_at(&site.at));
     Ok(PostgresLoad {
         pool: Mutex::new(Pool::new(builders.collect::<Result<_, _>>()?, &runner)),
+        // Verification takes as many connections as the lanes had, and two more.
+        deferred: Deferred::of(&schedule, spare >= 2 * loaders + 2),
         site: site.clone(),
         options: options.clone(),
         choices: load.options,

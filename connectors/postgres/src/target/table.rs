@@ -26,6 +26,8 @@ pub(super) enum Origin {
     Extension { clear: Option<String> },
     /// It is a partition whose rows go through its root table.
     Partition { root: String },
+    /// The restore created it, and other connections load it at the same time. Its rows can't be frozen.
+    Shared,
 }
 
 /// A table that rows go into.
@@ -74,6 +76,7 @@ pub(super) fn load_table(
     let (name, begin) = match &table.origin {
         Origin::Created => (&own, format!("BEGIN; TRUNCATE ONLY {own}")),
         Origin::Extension { clear } => (&own, format!("BEGIN; {}", clear.as_deref().unwrap_or_default())),
+        Origin::Shared => (&own, "BEGIN".to_owned()),
         Origin::Partition { root } => (root, "BEGIN".to_owned()),
     };
     session.batch(&begin)?;

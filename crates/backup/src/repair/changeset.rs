@@ -123,6 +123,10 @@ pub struct ClassChanges {
 }
 
 impl ClassChanges {
+    pub(crate) const fn new(class: ChangedClass) -> Self {
+        Self { class, records: Deltas::new(), reused: BTreeSet::new() }
+    }
+
     fn extend(&mut self, later: Deltas) {
         if self.records.is_empty() {
             self.records = later;
@@ -150,6 +154,18 @@ pub struct ChangeSet {
     /// If they are the changes of one transaction: the selector of the wanted state, for suggested commands.
     pub point: Option<String>,
     pub(crate) key_changes: KeyChanges,
+}
+
+impl ChangeSet {
+    pub(crate) fn new(purpose: Purpose) -> Self {
+        Self {
+            purpose,
+            classes: BTreeMap::new(),
+            findings: Vec::new(),
+            point: None,
+            key_changes: KeyChanges::default(),
+        }
+    }
 }
 
 /// Changes that can't be collected.

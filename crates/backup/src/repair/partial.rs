@@ -58,7 +58,7 @@ mod locked;
 pub use batches::Batches;
 pub use conflict::Conflict;
 #[doc(hidden)]
-pub use delta::{DeltaJob, FromDelta, why_full_restore};
+pub use delta::{DeltaJob, FromDelta, TargetState, Tracker, why_full_restore};
 pub use error::PartialError;
 pub use execute::{Carried, Job, PartialStep, carry_out};
 pub use gather::FromSnapshot;

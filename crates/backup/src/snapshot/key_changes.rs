@@ -27,7 +27,7 @@ impl KeyHash {
 }
 
 /// The key changes of one transaction, as disjoint sets. A swap or a shift of keys forms one group.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct KeyChanges {
     /// The parent and the size of each key's tree. A root is its own parent, and names the group.
     trees: HashMap<KeyHash, (KeyHash, usize)>,

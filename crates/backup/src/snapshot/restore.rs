@@ -14,6 +14,7 @@ mod checksum;
 mod claim;
 mod execute;
 mod in_place;
+mod loading;
 mod sequences;
 mod verification;
 

@@ -7,12 +7,12 @@ use std::time::Duration;
 use strongroom_core::error::Code;
 use strongroom_host::Home;
 use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::Client;
 use strongroom_operations::installation::coordinator::{Coordinator, history};
 use strongroom_operations::installation::observer::LogObserver;
 use strongroom_operations::installation::secret::{Passphrase, Secret};
-use strongroom_operations::{Client, Location};
 
-use super::{Scheduled, read_all};
+use super::{Scheduled, read_all, warm_standbys};
 use crate::run::run_unattended;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -30,7 +30,7 @@ impl Passphrase for GivenOnly {
 
     fn required(&self) -> Result<Secret, Failure> {
         self.0.given()?.ok_or_else(|| {
-            Failure::new(Code::WrongKey, "the key file has a passphrase, which a scheduled drill can't ask for").advise(
+            Failure::new(Code::WrongKey, "the key file has a passphrase, which an unattended run can't ask for").advise(
                 "Give --passphrase-file FILE, or set STRONGROOM_PASSPHRASE_FILE, for this command and for `up`. A key provider needs neither.",
             )
         })
@@ -48,10 +48,16 @@ pub(super) fn unattended(client: Client) -> Client {
     client
 }
 
-/// Starts the thread for the drills in a host's or an agent's directory. It ends with the process.
+/// Starts the threads for the drills in a host's or an agent's directory, and for its warm standbys. They end with the
+/// process.
 pub fn start(client: &Client, host: PathBuf) -> Result<(), Failure> {
     let mut client = client.with_timeout(COORDINATOR_TIMEOUT);
     client.observer = Arc::new(LogObserver);
+    let for_standbys = client.clone();
+    let thread = std::thread::Builder::new().name("warm-standbys".to_owned());
+    thread
+        .spawn(move || warm_standbys::keep_running(&for_standbys))
+        .attempt(|| "can't start the thread for warm standbys")?;
     let thread = std::thread::Builder::new().name("drills".to_owned());
     thread.spawn(move || keep_running(&client, &host)).map(drop).attempt(|| "can't start the thread for drills")
 }
@@ -88,14 +94,7 @@ fn keep_running(client: &Client, host: &Path) {
 /// Runs a drill if it is due.
 fn attend(client: &Client, host: &Path, scheduled: &Scheduled, renews: bool) -> Result<(), Failure> {
     let now = client.clock.wall();
-    let mut client = unattended(client.clone());
-    client.location = Location {
-        endpoints: scheduled.endpoints.clone(),
-        identity: scheduled.identity.clone(),
-        key: scheduled.key.clone(),
-        reader_site: scheduled.reader_site.clone(),
-        ..client.location
-    };
+    let client = scheduled.access.applied_to(unattended(client.clone()));
     let mut is_due =
         scheduled.due(host, now).is_some_and(|due| due <= now) || scheduled.has_first_snapshot(&client, host);
     if is_due || renews {

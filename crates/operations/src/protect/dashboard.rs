@@ -17,7 +17,7 @@ use crate::installation::coordinator::topology::Topology;
 use crate::installation::finding::Finding;
 use crate::installation::schedule::Schedule;
 use crate::protect::failover::plan::newest_snapshots;
-use crate::protect::status::drills::DrillSeen;
+use crate::protect::status::drills::{self, DrillSeen};
 use crate::protect::status::model::{Overview, SourceSeen};
 
 /// Copies and the change rate take one request for each source, so only the largest sources are sampled.
@@ -94,10 +94,10 @@ pub fn source(client: &Client, name: &str) -> Result<SourceSummary, Failure> {
     let schedule = Schedule::find(Coordinator::look(client)?, name)?;
     let (policy, row) = (schedule.policy()?, schedule.row.clone());
     Ok(SourceSummary {
+        drills: drills::results(&row).collect(),
         engine: row.facts.map(|facts| facts.engine).unwrap_or_default(),
         owner: Some(row.owner).filter(|owner| !owner.is_empty()),
         policy: settings(&policy),
-        drills: row.drills.into_iter().map(Into::into).collect(),
     })
 }
 

@@ -4,6 +4,7 @@
 //! shows it, and [`run`] carries it out on the standby's host, whose agent then continues the source's history.
 
 mod adopt;
+mod depots;
 pub mod plan;
 pub mod run;
 pub mod settings;
@@ -11,6 +12,8 @@ pub mod stop;
 mod takeover;
 pub mod target;
 pub mod unsent;
+#[doc(hidden)]
+pub mod warm;
 
 pub use strongroom_failover::plan::{Outcome, SourcePlan};
 pub use takeover::{MoveReport, Options};

@@ -17,6 +17,8 @@ pub mod residency;
 pub mod retention;
 mod standby;
 mod unconfirmed;
+#[doc(hidden)]
+pub mod warm_standby;
 
 pub use gather::gather;
 use strongroom_model::failure::Failure;

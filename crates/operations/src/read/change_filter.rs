@@ -254,8 +254,8 @@ pub(crate) fn failure(error: ChangeSetError, filter: &ChangeFilter) -> Failure {
             let parts = (records * 3).div_ceil(RECORDS_MAX * 2).max((bytes * 3).div_ceil(ROW_BYTES_MAX * 2));
             let parts = parts as u64 * filter.part.map_or(1, |part| u64::from(part.count));
             format!(
-                "Nothing was changed. Run the command {parts} times, with --part 1/{parts} to --part {parts}/{parts}, or \
-                 select less with --class, --field or --where."
+                "Nothing was changed. Select less with --class, --field or --where, or one share at a time with --part \
+                 1/{parts} to --part {parts}/{parts}. `strongroom revert` divides the changes by itself."
             )
         }
         ChangeSetError::NoChangeLog => {

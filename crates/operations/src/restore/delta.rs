@@ -1,12 +1,14 @@
 //! Makes an existing database equal to a snapshot or a point, by writing only the records that differ.
 
 use strongroom_backup::repair::partial::{DeltaJob, FromDelta};
-use strongroom_connector::delta::Outline;
+use strongroom_backup::snapshot::view::SnapshotView;
+use strongroom_connector::delta::{DeltaTarget, Outline};
 use strongroom_connector::source::{Finding, Severity};
-use strongroom_connector::target::RestoreOptions;
+use strongroom_connector::target::{RestoreOptions, Target};
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
+use strongroom_repository::store::DepotStore;
 
 use super::Destination;
 use super::advice::FULL_RESTORE;
@@ -62,8 +64,8 @@ impl DeltaRestore<'_> {
         before_reading: &dyn Fn(&str) -> Result<(), Failure>,
         approve: Approve<'_>,
     ) -> Result<Option<PartialReport>, Failure> {
-        let mut run = SnapshotRun::of(client, reader, reader.snapshot(client, self.snapshot)?, self.to)?;
-        run.is_consented = self.is_consented;
+        let run = SnapshotRun::of(client, reader, reader.snapshot(client, self.snapshot)?, self.to)?;
+        run.is_consented.set(self.is_consented);
         UploadRoute::refuse(client, &run.snapshot, "restore", &[])?;
         let (shown, engine) = (self.to.shown(client)?, &run.snapshot.body.engine);
         if self.to.open(client, |connector, _, _| Ok(connector.engine()))? != engine {
@@ -71,15 +73,7 @@ impl DeltaRestore<'_> {
                 .advise("Set --to to a target of the same type as the snapshot's source."));
         }
         let (view, whole) = (run.snapshot.view()?, self.to.target(client)?);
-        let target = whole.deltas().ok_or_else(|| {
-            Failure::new(Code::Usage, "--delta applies only to PostgreSQL, MySQL, MariaDB and SQLite")
-                .advise(FULL_RESTORE)
-        })?;
-        let blobs = view.native_blobs().attempt(|| UNREADABLE)?;
-        let facts = blobs.iter().find(|blob| blob.role == "facts").map(|blob| serde_json::from_slice(&blob.content));
-        let facts = facts.transpose().attempt(|| UNREADABLE)?.unwrap_or_default();
-        let classes = view.classes().map(|class| class.schema().clone()).collect();
-        let outline = Outline { facts, classes, blobs, options: self.options };
+        let (target, outline) = (deltas_of(whole.as_ref())?, outline(&view, self.options)?);
         let job = DeltaJob {
             view: &view,
             outline: &outline,
@@ -88,6 +82,7 @@ impl DeltaRestore<'_> {
             findings: run.suspicion().into_iter().chain(reader.journal_hint(client, &run.snapshot)).collect(),
             readers: client.readers_or_default(self.readers),
             progress: &run.progress,
+            tracker: None,
         };
         let request = FromDelta::new(job, self.to.live(client)?.as_ref());
         let request = request.attempt(|| format!("can't compare {shown} with the snapshot")).map_err(|failure| {
@@ -99,8 +94,7 @@ impl DeltaRestore<'_> {
         details.extend(self.to.role.map(|role| format!("--role {role}")));
         let mut report = run.run(&request, details, self.is_plan_only, approve)?;
         if let Some(report) = &mut report {
-            let failed = |error| vec![Finding::incomplete("sequences and materialized views", format!("{error}"))];
-            report.carried.findings.extend(target.catch_up(&outline).unwrap_or_else(failed));
+            report.carried.findings.extend(catch_up(target, &outline));
             if !report.carried.has_written() {
                 report
                     .carried
@@ -110,6 +104,25 @@ impl DeltaRestore<'_> {
         }
         Ok(report)
     }
+}
+
+pub(super) fn deltas_of(target: &dyn Target) -> Result<&dyn DeltaTarget, Failure> {
+    target.deltas().ok_or_else(|| {
+        Failure::new(Code::Usage, "--delta applies only to PostgreSQL, MySQL, MariaDB and SQLite").advise(FULL_RESTORE)
+    })
+}
+
+pub(super) fn outline(view: &SnapshotView<'_, DepotStore>, options: RestoreOptions) -> Result<Outline, Failure> {
+    let blobs = view.native_blobs().attempt(|| UNREADABLE)?;
+    let facts = blobs.iter().find(|blob| blob.role == "facts").map(|blob| serde_json::from_slice(&blob.content));
+    let facts = facts.transpose().attempt(|| UNREADABLE)?.unwrap_or_default();
+    Ok(Outline { facts, classes: view.classes().map(|class| class.schema().clone()).collect(), blobs, options })
+}
+
+/// Advances the sequences and recomputes the materialized views. Returns what failed.
+pub(super) fn catch_up(target: &dyn DeltaTarget, outline: &Outline) -> Vec<Finding> {
+    let failed = |error| vec![Finding::incomplete("sequences and materialized views", format!("{error}"))];
+    target.catch_up(outline).unwrap_or_else(failed)
 }
 
 /// Why a delta restore that took effect does not end with exit code 0, if it does not.

@@ -2,35 +2,36 @@
 //! has been edited since.
 
 mod compat;
+mod write;
 
 use std::sync::Arc;
 
 use serde::Serialize;
-use strongroom_backup::repair::changeset::{ChangeFilter, ChangeSet, Collector, Purpose};
+use strongroom_backup::repair::changeset::ChangeFilter;
 use strongroom_backup::repair::events::{Choice, Events};
-use strongroom_backup::repair::partial::{Action, Asked, Conflict, FromSnapshot, OnConflict, Plan, Policy};
+use strongroom_backup::repair::partial::{Action, Conflict, Plan};
 use strongroom_backup::snapshot::key_changes::KeyChanges;
-use strongroom_backup::snapshot::view::RecordChange;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::time::WallTime;
 use strongroom_journal::TransactionId;
-use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_repository::decryptor::OpenSnapshot;
 use strongroom_repository::manifests::selector::split_point;
 
+use self::write::{Selected, Writer};
 use super::Destination;
 use super::adaptation::AdaptationRequest;
 use super::diagnosis::Diagnosis;
-use super::later::Later;
-use super::session::{self, Approve, ConflictRule, PartialReport, Subject};
+use super::series::SeriesObserver;
+use super::session::{Approve, ConflictRule, PartialReport, Subject};
 use super::snapshot_run::SnapshotRun;
 use crate::Client;
 use crate::installation::observer::Operation;
-use crate::read::change_filter::{FilterRequest, collect_between, split_range};
+use crate::read::change_filter::{FilterRequest, split_range};
 use crate::read::events::{self, EventRequest};
 use crate::read::incident::selection::{Selection, Span};
 use crate::read::reader::journal::SourceJournal;
@@ -166,29 +167,32 @@ pub fn revert_selected(
         on_conflict,
         is_plan_only,
     };
-    revert_changes(client, &request, Scope::Listed(selection), &|_, subject, plan| approve(subject, plan))
+    revert_changes(client, &request, Scope::Listed(selection), &|_, subject, plan| approve(subject, plan), None)
 }
 
-/// Reverts or reapplies changes. Returns `None` if the plan was not approved.
+/// Reverts or reapplies changes. Returns `None` if the plan was not approved, or if they need several transactions: those
+/// are reported to `series`, and refused without one.
 #[doc(hidden)]
 pub fn revert_changes(
     client: &Client,
     request: &RevertRequest<'_>,
     scope: Scope<'_>,
     approve: ApproveRevert<'_>,
+    series: Option<&dyn SeriesObserver>,
 ) -> Result<Option<PartialReport>, Failure> {
+    let call = Call { request, scope, approve, series };
     if let Some(id) = request.transaction {
         let [before, after] = points_around(request.range, id)?;
         let reader = SnapshotReader::open(&after, client)?;
         let ends = [reader.snapshot(client, &before)?, reader.snapshot(client, &after)?];
-        return run(client, &reader, ends, request, scope, approve);
+        return run(client, &reader, ends, call);
     }
     let (earlier, later) = split_range(request.range)?;
     let reader = SnapshotReader::open(&later, client)?;
     if let Some(earlier) = earlier.filter(|_| has_point(request.range)) {
         let ends = [reader.snapshot(client, earlier)?, reader.snapshot(client, &later)?];
         require_order(&ends, request.range)?;
-        return run(client, &reader, ends, request, scope, approve);
+        return run(client, &reader, ends, call);
     }
     let last = reader.manifests().select(&later)?;
     let first = match earlier {
@@ -197,7 +201,7 @@ pub fn revert_changes(
     };
     let open = |manifest| reader.decryptor().snapshot(reader.manifests(), manifest);
     open(first)
-        .and_then(|first| run(client, &reader, [first, open(last)?], request, scope, approve))
+        .and_then(|first| run(client, &reader, [first, open(last)?], call))
         .map_err(|failure| Diagnosis::of(client, &reader, last.head(), &failure).advise(failure))
 }
 
@@ -283,13 +287,20 @@ fn predecessor<'r>(reader: &'r SnapshotReader, last: &VerifiedManifest) -> Resul
     ))
 }
 
+/// A revert, and who is asked about it.
+#[derive(Clone, Copy)]
+struct Call<'a> {
+    request: &'a RevertRequest<'a>,
+    scope: Scope<'a>,
+    approve: ApproveRevert<'a>,
+    series: Option<&'a dyn SeriesObserver>,
+}
+
 fn run(
     client: &Client,
     reader: &SnapshotReader,
     ends: [OpenSnapshot; 2],
-    request: &RevertRequest<'_>,
-    scope: Scope<'_>,
-    approve: ApproveRevert<'_>,
+    Call { request, scope, approve, series }: Call<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
     let began = client.clock.monotonic();
     let RevertRequest { reapply, values, ignored_columns, to, on_conflict, .. } = *request;
@@ -299,14 +310,13 @@ fn run(
     let points = (transaction.is_none() && has_point(request.range)).then(|| exact_range([&first, &last]));
     // A rollback usually goes to the snapshot before the accident, at which the lost work begins.
     let baseline = predecessor(reader, &first.manifest).ok().filter(|_| reapply && first.point.is_none());
-    let (purpose, wanted, mut other) =
-        if reapply { (Purpose::Reapply, last, first) } else { (Purpose::Revert, first, last) };
-    let mut run = SnapshotRun::of(client, reader, wanted, to)?;
-    run.is_consented = matches!(scope, Scope::Consented(_));
+    let baseline = baseline.map(|it| reader.decryptor().snapshot(reader.manifests(), it)).transpose()?;
+    let (wanted, mut other) = if reapply { (last, first) } else { (first, last) };
+    let run = SnapshotRun::of(client, reader, wanted, to)?;
+    run.is_consented.set(matches!(scope, Scope::Consented(_)));
     UploadRoute::refuse(client, &run.snapshot, "revert", &["--against", &text::short(other.manifest.head().snapshot)])?;
-    let (view, profile, wanted) = (run.snapshot.view()?, run.profile.as_ref(), &run.snapshot.manifest);
     let adaptation = AdaptationRequest { values, ignored_columns, new_keys: false };
-    let resolved = adaptation.resolve(&view)?;
+    adaptation.resolve(&run.snapshot.view()?)?;
 
     let progress = Arc::default();
     other.heed(Arc::clone(&progress));
@@ -315,38 +325,7 @@ fn run(
     let is_repair = !reapply && transaction.is_none();
     let events = if is_repair { events::for_repair } else { events::between }(reader, ends, &progress)?;
     let (filter, choice, selected) = resolve(client, reader, ends, &events, request, scope)?;
-    let collector = Collector::new(&view, profile, &filter, purpose).map(|it| it.with_key_changes(key_changes));
-    let mut changes = collect_between(reader, ends, collector, &filter, &progress)?;
-    if !reapply {
-        events.spare_bookkeeping(&mut changes);
-    }
-    if choice.is_some() {
-        events.add_purged_parts(&mut changes);
-    }
-    let remainder = events.left_by(&changes, choice.as_ref(), &range.command(request.range, &to.shell_word(client)));
-    drop((watch, other, events, choice));
-    let side = if reapply { "after" } else { "before" };
-    changes.point = transaction.map(|id| text::quoted(&format!("{}@{side}:{id}", request.range)));
-    if !wanted.head().complete && transaction.is_none() && request.filter.kinds.is_empty() {
-        withhold_deletions(&mut changes);
-    }
-
-    let (edited, blocked) = session::rules(on_conflict.or(Some(ConflictRule::Skip)), OnConflict::Skip);
-    let policy = Policy { changed: edited, blocked, remake: true, overwrite_needed: false };
-    let (rules, later) =
-        (profile.map(|it| it.references.clone()).unwrap_or_default(), Later { reader, head: wanted.head() });
-    let baseline = baseline.map(|it| reader.decryptor().snapshot(reader.manifests(), it)).transpose()?;
-    let baseline = baseline.as_ref().map(OpenSnapshot::view).transpose()?;
-    let records = FromSnapshot::new(&view, baseline.as_ref(), &rules, Asked::default(), policy)
-        .and_then(|it| it.with_profile(profile));
-    let records = records.attempt(|| "can't resolve the snapshot's references")?;
-    let records = records
-        .with_changes(&changes)
-        .with_remainder(remainder)
-        .with_adaptation(resolved)
-        .with_later(&later)
-        .with_erasures(run.eraser.as_deref(), wanted.head().sequence)
-        .with_finding(run.suspicion().filter(|_| !reapply));
+    drop(watch);
 
     let what =
         transaction.map(|id| format!("transaction {id}")).or(points).unwrap_or_else(|| format!("{before}..{after}"));
@@ -354,7 +333,8 @@ fn run(
     details.extend(selected.into_iter().chain(adaptation.details()));
     details.extend(on_conflict.map(|rule| format!("--on-conflict {rule:?}").to_lowercase()));
     details.extend(to.role.map(|role| format!("--role {role}")));
-    let report = run.run(&records, details, request.is_plan_only, &|subject, plan| approve(range, subject, plan))?;
+    let writer = Writer { client, reader, request, range, run: &run, baseline, details, approve };
+    let report = writer.write_all(Selected { other, filter, events, choice, key_changes }, series)?;
     Ok(report.map(|report| PartialReport { took: client.clock.monotonic().since(began), ..report }))
 }
 
@@ -407,26 +387,6 @@ fn resolve(
 fn key_changes(client: &Client, reader: &SnapshotReader, after: &OpenSnapshot) -> Result<KeyChanges, Failure> {
     let Some(point) = &after.point else { return Ok(KeyChanges::default()) };
     SourceJournal::open(client, reader, after.manifest.head().source)?.key_changes(point)
-}
-
-/// A record that an incomplete snapshot lacks may have existed all the same, so its absence is no reason to delete it.
-fn withhold_deletions(changes: &mut ChangeSet) {
-    let (kind, word) = if changes.purpose == Purpose::Reapply {
-        (RecordChange::Removed, "removed")
-    } else {
-        (RecordChange::Added, "added")
-    };
-    for (name, class) in &mut changes.classes {
-        let all = class.records.len();
-        class.records.retain(|_, delta| delta.kind() != kind);
-        if class.records.len() < all {
-            let message = format!(
-                "{} not deleted, because the snapshot that lacks them is incomplete. To delete them, run the command again with --only {word}",
-                text::plural((all - class.records.len()) as u64, "record is", "records are")
-            );
-            changes.findings.push(Finding { severity: Severity::Incomplete, subject: name.clone(), message });
-        }
-    }
 }
 
 /// Fails if a plan leaves selected changes as they are, unless the user has asked to skip them. The advice has the given

@@ -1,5 +1,6 @@
 //! The steps that record restores and reverts share: opening the snapshot, the guards and approvals, and the run.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use strongroom_backup::repair::partial::{Action, Plan, RestoreRequest};
@@ -58,9 +59,9 @@ pub(super) struct SnapshotRun<'a> {
     crossing: Option<Crossing>,
     rebuild_steps: Vec<RebuildStep>,
     /// Whether one approval has covered all of its runs.
-    is_authorized: bool,
+    is_authorized: Cell<bool>,
     /// Whether nobody is asked about the plan.
-    pub(super) is_consented: bool,
+    pub(super) is_consented: Cell<bool>,
     pub(super) snapshot: OpenSnapshot,
     pub(super) eraser: Option<Arc<Eraser>>,
     pub(super) profile: Option<Profile>,
@@ -87,8 +88,8 @@ impl<'a> SnapshotRun<'a> {
             to,
             crossing,
             rebuild_steps,
-            is_authorized: false,
-            is_consented: false,
+            is_authorized: Cell::new(false),
+            is_consented: Cell::new(false),
             snapshot,
             eraser,
             profile,
@@ -103,17 +104,12 @@ impl<'a> SnapshotRun<'a> {
         Some(Finding::warning(manifests.name(self.snapshot.manifest.head().source), message))
     }
 
-    /// Uses one approval for several runs that only create records.
-    pub(super) fn authorize_creation(&mut self, options: Vec<String>, records: u64) -> Result<(), Failure> {
+    /// Uses one approval for several runs, which create, overwrite and delete up to so many records.
+    pub(super) fn authorize_all(&self, options: Vec<String>, writes: [u64; 3], outline: &str) -> Result<(), Failure> {
         let details = [vec![format!("write into {}", self.to.resolved(self.client)?)], options].concat();
-        let live = LiveRestore {
-            reader: self.reader,
-            snapshot: &self.snapshot,
-            details,
-            writes: Some(Writes([records, 0, 0])),
-        };
-        live.authorize_plan(self.client, true, || vec![format!("up to {} to create", text::count(records))])?;
-        self.is_authorized = true;
+        let live = LiveRestore { reader: self.reader, snapshot: &self.snapshot, details, writes: Some(Writes(writes)) };
+        live.authorize_plan(self.client, true, || vec![outline.to_owned()])?;
+        self.is_authorized.set(true);
         Ok(())
     }
 
@@ -151,7 +147,7 @@ impl<'a> SnapshotRun<'a> {
             ids: &snapshot.ids,
             progress: &self.progress,
             is_plan_only,
-            is_consented: self.is_consented,
+            is_consented: self.is_consented.get(),
             origin: Some((reader, head.source)),
             eraser: self.eraser.as_deref(),
             about: Subject {
@@ -169,7 +165,7 @@ impl<'a> SnapshotRun<'a> {
         run.run(&|subject, plan| {
             let is_approved = approve(subject, plan)?;
             let writes = !plan.written_classes().is_empty() || plan.changes_definitions();
-            if is_approved && !self.is_authorized && writes {
+            if is_approved && !self.is_authorized.get() && writes {
                 session::require_possible(plan)?;
                 let writes = Some(Writes([Action::Create, Action::Overwrite, Action::Delete].map(|it| plan.count(it))));
                 let live = LiveRestore { reader, snapshot, details: details.clone(), writes };

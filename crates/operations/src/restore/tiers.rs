@@ -177,7 +177,7 @@ impl LaterTiers<'_> {
     ) -> Result<AddedTiers, Failure> {
         self.validate()?;
         let reader = SnapshotReader::open(self.snapshot, client)?;
-        let mut run = SnapshotRun::of(client, &reader, reader.snapshot(client, self.snapshot)?, self.to)?;
+        let run = SnapshotRun::of(client, &reader, reader.snapshot(client, self.snapshot)?, self.to)?;
         let remaining = Remaining::new(client, &reader, &run.snapshot, self.until, &self.to)?;
         let mut classes = deferred(client, &run.snapshot, self.after)?;
         classes.retain(|class| remaining.as_ref().is_none_or(|it| !it.classes.contains(class)));
@@ -185,7 +185,8 @@ impl LaterTiers<'_> {
         if !self.is_plan_only && added.records > 0 {
             let mut options = vec![format!("--after-tier {} --tier {}", u8::from(self.after), u8::from(self.until))];
             options.extend(self.to.role.map(|role| format!("--role {role}")));
-            run.authorize_creation(options, added.records)?;
+            let outline = format!("up to {} to create", text::count(added.records));
+            run.authorize_all(options, [added.records, 0, 0], &outline)?;
         }
         let (view, profile) = (run.snapshot.view()?, run.profile.clone().unwrap_or_default());
         let mut batches = Batches::new(&view, &profile.references, &classes).attempt(|| UNREADABLE)?;

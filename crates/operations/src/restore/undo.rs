@@ -14,6 +14,7 @@ use strongroom_core::profile::Profile;
 use strongroom_model::failure::{Attempt as _, Failure};
 
 use super::Destination;
+use super::series::{Position, Ran, Series, SeriesObserver};
 use super::session::{self, Approve, ConflictRule, PartialReport, Run, Subject, Vault};
 use crate::Client;
 
@@ -52,6 +53,46 @@ pub fn undo(
     options: &UndoRequest<'_>,
     approve: Approve<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
+    undo_one(client, options, approve, Earlier::Undone(&[]))
+}
+
+/// Undoes a restore with the earlier transactions of its series, the newest first. Those are reported to `observer`,
+/// and `None` is returned.
+#[doc(hidden)]
+pub fn undo_all(
+    client: &Client,
+    options: &UndoRequest<'_>,
+    approve: Approve<'_>,
+    observer: &dyn SeriesObserver,
+    is_consented: bool,
+) -> Result<Option<PartialReport>, Failure> {
+    let mut steps = Vec::new();
+    let report = undo_one(client, options, approve, Earlier::List(&mut steps))?;
+    if steps.is_empty() {
+        return Ok(report);
+    }
+    let series = Series { steps, observer, is_plan_only: options.is_plan_only, is_consented };
+    let mut run = |restore: &RestoreId, position: Position, earlier: &[RestoreId]| {
+        let options = UndoRequest { restore: &restore.to_string(), is_plan_only: position.is_preview, ..*options };
+        Ok(Ran::Done(undo_one(client, &options, approve, Earlier::Undone(earlier))?.map(Box::new)))
+    };
+    series.run(&|| Ok(()), &mut run).map(|()| None)
+}
+
+/// How the undo of one transaction treats the others of its series.
+enum Earlier<'a> {
+    /// If there are any, nothing is undone. This gets the ids of all that took effect, the newest first.
+    List(&'a mut Vec<RestoreId>),
+    /// These undos of the same series have run before it.
+    Undone(&'a [RestoreId]),
+}
+
+fn undo_one(
+    client: &Client,
+    options: &UndoRequest<'_>,
+    approve: Approve<'_>,
+    earlier: Earlier<'_>,
+) -> Result<Option<PartialReport>, Failure> {
     let restore = options.restore;
     let what = || format!("can't undo the restore {restore}");
     // Rows are compared by their bytes: any id functions will do.
@@ -67,7 +108,17 @@ pub fn undo(
     if copy.place != target.place() {
         return Err(PartialError::OtherTarget { restore: copy.restore, place: copy.place }).attempt(what);
     }
-    match vault.copies().outcome(copy.restore) {
+    let outcome = vault.copies().outcome(copy.restore);
+    match earlier {
+        Earlier::List(_) if context.earlier.is_empty() => {}
+        Earlier::List(all) => {
+            all.extend((!matches!(outcome, Ok(Some(Outcome::Gone)))).then_some(copy.restore));
+            all.extend(context.earlier.iter().rev());
+            return Ok(None);
+        }
+        Earlier::Undone(undos) => context.earlier = undos.to_vec(),
+    }
+    match outcome {
         Ok(Some(Outcome::Gone)) => return Err(PartialError::NothingToUndo { restore: copy.restore }).attempt(what),
         Ok(_) => {}
         Err(error) => client.warn(format!("{error}: whether it took effect is unknown, and undoing it is safe")),

@@ -69,6 +69,7 @@ fn drills_of(source: &Source) -> impl Iterator<Item = (&Entry, DrillSeen)> {
     source
         .during(&[DRILL_ACTION])
         .filter_map(|it| Some((it, DrillSeen::of_event(&ReportDrill::from_object(&it.object)?, it.time))))
+        .filter(|(_, it)| it.kind != strongroom_operations::protect::failover::warm::NAME)
 }
 
 /// The durations of whole restores in drills and failovers, the slowest last.

@@ -1,6 +1,7 @@
 //! Validates sources and their backup policies. The defaults of a policy are those of `apply`.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use strongroom_core::contract::{CONTINUOUS_RPO_S_DEFAULT, CONTINUOUS_RPO_S_MIN, COPIES_MAX, JURISDICTIONS_MAX};
 use strongroom_failover::estimate::Size;
@@ -8,7 +9,7 @@ use strongroom_failover::placement::Spread;
 
 use super::error::{Invalid, KeyPath};
 use super::topology::{Countries, Topology};
-use crate::document::{self, Document, Role};
+use crate::document::{self, Document, Role, WarmStandbys};
 use crate::limits::{self, DAY_S};
 use crate::table::{HostKey, RegionKey, SourceKey, Table};
 use crate::text::grouped;
@@ -23,6 +24,8 @@ pub(crate) struct Source {
     pub(crate) owner: Option<String>,
     pub(crate) agent: HostKey,
     pub(crate) standby: Option<HostKey>,
+    /// The recovery time of its warm standby.
+    pub(crate) warm: Option<Duration>,
     pub(crate) jurisdictions: Vec<String>,
     /// Whether all countries of a region's jurisdiction are among those of the policy.
     pub(crate) allows: Table<RegionKey, bool>,
@@ -38,7 +41,18 @@ pub(crate) struct Source {
     pub(crate) depots: Option<BTreeSet<HostKey>>,
 }
 
-pub(super) fn validate(document: &Document, topology: &Topology) -> Result<Table<SourceKey, Source>, Invalid> {
+pub(super) fn validate(
+    document: &Document,
+    warm: &WarmStandbys,
+    topology: &Topology,
+) -> Result<Table<SourceKey, Source>, Invalid> {
+    for (name, time) in &warm.warm_standbys {
+        let path = KeyPath::of("warm_standbys").key(name);
+        path.seconds(Some(*time), 0, 0..=*limits::RTO_S.end())?;
+        if document.sources.get(name).is_none_or(|source| source.standby.is_none()) {
+            return Err(path.invalid("give the name of a table in `sources` that has a `standby`"));
+        }
+    }
     let (mut sources, mut names) = (Table::default(), BTreeSet::new());
     for (name, table) in &document.sources {
         let path = KeyPath::of("sources").key(name);
@@ -47,6 +61,7 @@ pub(super) fn validate(document: &Document, topology: &Topology) -> Result<Table
             return Err(path.invalid(format!("at most {} sources are allowed", grouped(limits::SOURCES_MAX))));
         }
         let (source, width) = (source(&path, name, table, topology)?, count.to_string().len());
+        let source = Source { warm: warm.warm_standbys.get(name).map(|it| Duration::from_secs(it.0)), ..source };
         for number in 1..=count {
             let name = if table.count.is_some() { format!("{name}-{number:0width$}") } else { name.clone() };
             if !names.insert(name.clone()) {
@@ -87,6 +102,7 @@ fn source(path: &KeyPath, name: &str, table: &document::Source, topology: &Topol
         owner: table.owner.clone(),
         agent,
         standby: table.standby.as_ref().map(|name| find_agent("standby", name)).transpose()?,
+        warm: None,
         jurisdictions,
         allows: topology.regions.map(|region| region.countries.is_subset(&countries)),
         required: Spread { copies: small(copies).into(), regions: small(regions).into() },

@@ -106,11 +106,13 @@ impl Simulation<'_> {
                 continue;
             };
             let size = self.scenario.sources[source].size;
-            let restore_time = self.scenario.rates.restore_time(size, self.closeness(holder, standby) > 0);
+            let (warm, has_local_copy) = (self.scenario.sources[source].warm, self.closeness(holder, standby) > 0);
+            let restore_time = warm.unwrap_or_else(|| self.scenario.rates.restore_time(size, has_local_copy));
             let transfer = self.transfer(TransferKind::Restore, source, holder, standby, snapshot..snapshot + 1);
             self.sources[source].is_fenced = true;
             return self.send(Transfer {
-                bytes: size.stored_bytes,
+                // The time of a warm standby includes its download.
+                bytes: if warm.is_some() { 1 } else { size.stored_bytes },
                 not_before_ms: self.now + millis(restore_time),
                 ..transfer
             });

@@ -11,7 +11,7 @@ use strongroom_model::failure::Failure;
 use strongroom_model::restores::{RESTORE_ACTION, ReportRestore, RestoreKind};
 use strongroom_operations::Client;
 use strongroom_operations::installation::coordinator::{Coordinator, history};
-use strongroom_operations::protect::status::drills::DrillSeen;
+use strongroom_operations::protect::status::drills;
 
 /// Well below the timeout of a scrape, so that the roles' metrics arrive without a quorum too.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -49,7 +49,7 @@ impl RecoveryMetrics {
     fn read(&self) -> Result<Page, Failure> {
         let (mut coordinator, mut page) = (Coordinator::look(&self.client)?, Page::default());
         for row in coordinator.sources()?.into_values() {
-            for drill in row.drills.into_iter().map(DrillSeen::from) {
+            for drill in drills::results(&row) {
                 let labels = [("source", row.source.as_str()), ("drill", drill.drill.as_str())];
                 page.put_of(
                     "strongroom_drill_passed",

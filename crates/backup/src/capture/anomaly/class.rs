@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::count::{ClassPair, Count, Counts};
-use super::damage::DamagedRecords;
+use super::damage::{DamagedRecords, FINGERPRINTS_MAX};
 use super::evidence::Sample;
 use super::history::Measure;
 use super::judge::{Judge, Judgement};
@@ -58,11 +58,10 @@ impl ClassCheck<'_> {
             let Some(count) = counts.measures.get(measure) else { continue };
             found.push((self.anomaly(kind, measure, count, *total), measure, count));
         }
-        let mut damaged =
-            DamagedRecords::collect(&self.pair, found.iter().map(|(_, measure, count)| (*measure, *count)))?;
+        let mut room = FINGERPRINTS_MAX;
         for (anomaly, measure, count) in found {
             let mut sample = Sample::take(&self.pair, anomaly.kind, measure, count)?;
-            sample.population = damaged.remove(measure);
+            sample.population = DamagedRecords::of(measure, count, &mut room);
             anomalies.push((anomaly, sample));
         }
         let totals = self.captured.unwrap_or(counts.totals);

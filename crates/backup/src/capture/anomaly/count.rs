@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::record::{Cell, CellKind, Codec, Column, ColumnId, KeyPlan, keyless_key};
-use strongroom_core::tree::diff::{Change, diff_stretch, differing_leaves};
+use strongroom_core::tree::diff::{Change, KeyRange, diff_stretch, differing_leaves};
 
+use super::damage::{FINGERPRINTS_MAX, fingerprint};
 use super::history::{History, MEASURES_MAX, Measure, Period};
 use super::rules::{ClassRules, Counted};
 use super::values::{BLANK, ColumnValue, FieldName, Object, cells, is_blank_member};
@@ -14,9 +15,16 @@ use crate::snapshot::cache::SnapshotCache;
 use crate::snapshot::field::Field;
 use crate::snapshot::tree_builder::Counters;
 use crate::snapshot::view::ViewError;
+use crate::snapshot::view::parallel::in_order;
 
 /// A sample has at least this many leaves, and at least one in this many.
 const SAMPLE_LEAVES: usize = 32;
+
+/// Leaves that one thread compares at a time. Neighbours share compressed frames.
+const LEAVES_AT_ONCE: usize = 64;
+
+/// The most fingerprints that all measures of a class hold while it is not known which are suspect.
+const FINGERPRINTS_HELD_MAX: u64 = 4 * FINGERPRINTS_MAX;
 
 /// Keys that are kept for each measure, to recognise a repair later.
 pub(super) const KEYS_MAX: usize = 128;
@@ -27,6 +35,8 @@ pub(super) struct Count {
     pub records: u64,
     /// The keys with the smallest digests, which are a uniform sample.
     pub keys: BTreeMap<u64, Vec<u8>>,
+    /// In an exact count of a class with a key: one for each record, within the limits.
+    pub fingerprints: Vec<u64>,
 }
 
 /// The changes of one class.
@@ -37,6 +47,50 @@ pub(super) struct Counts {
     pub totals: Counters,
     /// One in this many leaves was read. The counts are exact if it is 1.
     pub step: u64,
+    fingerprints: u64,
+}
+
+/// The changes in some leaves.
+#[derive(Default)]
+struct Batch {
+    totals: Counters,
+    records: Vec<Classified>,
+}
+
+/// A record that some measures count.
+struct Classified {
+    key: Vec<u8>,
+    /// The digest of the key.
+    rank: u64,
+    /// Each with the record's fingerprint, if one is needed.
+    measures: Vec<(Measure, Option<u64>)>,
+}
+
+impl Counts {
+    fn add(&mut self, batch: Batch) {
+        self.totals.added += batch.totals.added;
+        self.totals.removed += batch.totals.removed;
+        self.totals.changed += batch.totals.changed;
+        for Classified { key, rank, measures } in batch.records {
+            for (measure, fingerprint) in measures {
+                let is_open_ended = matches!(measure, Measure::RemovedOfKind(_))
+                    || measure.field().is_some_and(|field| field.member.is_some());
+                if is_open_ended && self.measures.len() >= MEASURES_MAX && !self.measures.contains_key(&measure) {
+                    continue;
+                }
+                let Count { records, keys, fingerprints } = self.measures.entry(measure).or_default();
+                *records += 1;
+                let has_room = *records <= FINGERPRINTS_MAX && self.fingerprints < FINGERPRINTS_HELD_MAX;
+                fingerprints.extend(fingerprint.filter(|_| has_room).inspect(|_| self.fingerprints += 1));
+                if keys.len() < KEYS_MAX || keys.last_key_value().is_some_and(|(last, _)| rank < *last) {
+                    keys.insert(rank, key.clone());
+                    if keys.len() > KEYS_MAX {
+                        keys.pop_last();
+                    }
+                }
+            }
+        }
+    }
 }
 
 /// A class in two consecutive snapshots, with the same key in both.
@@ -54,31 +108,36 @@ impl ClassPair<'_> {
     /// Counts the changes. If `may_sample` is set and many leaves differ, the counts are estimates.
     pub(super) fn count(&self, may_sample: bool) -> Result<Counts, ViewError> {
         let unreadable = |error| ViewError::read::<SnapshotCache>(self.old.name(), error);
-        let mut reader = self.old.reader();
         let new_top = self.new.map(CachedClass::top).transpose()?.flatten();
-        let leaves = differing_leaves(&reader, self.old.top()?, new_top).map_err(unreadable)?;
+        let leaves = differing_leaves(&self.old.reader(), self.old.top()?, new_top).map_err(unreadable)?;
         let stretches = leaves.stretches(1);
         let step = if may_sample { (stretches.len() / SAMPLE_LEAVES).clamp(1, SAMPLE_LEAVES) } else { 1 };
-        let mut counter = Counter::new(self);
-        let sample = stretches.iter().skip(step / 2).step_by(step);
-        let sampled = sample.len();
-        for stretch in sample {
-            diff_stretch(&mut reader, stretch, &mut |change| counter.visit(change)).map_err(unreadable)?;
+        let sample: Vec<_> = stretches.iter().skip(step / 2).step_by(step).collect();
+        let (classifier, mut counts) = (Classifier::new(self, step == 1), Counts::default());
+        let worker = || {
+            let (mut reader, classifier) = (self.old.reader(), &classifier);
+            move |stretches: &&[&KeyRange<'_>]| {
+                let mut batch = Batch::default();
+                let mut visit = |change: Change<'_>| classifier.visit(change, &mut batch);
+                stretches.iter().try_for_each(|it| diff_stretch(&mut reader, it, &mut visit)).map(|()| batch)
+            }
+        };
+        let tasks: Vec<_> = sample.chunks(LEAVES_AT_ONCE).collect();
+        in_order(&tasks, worker, |batch| batch.map(|it| counts.add(it))).map_err(unreadable)?;
+        for count in counts.measures.values_mut() {
+            count.records = scale(count.records, stretches.len() as u64, sample.len() as u64);
         }
-        for count in counter.counts.measures.values_mut() {
-            count.records = scale(count.records, stretches.len() as u64, sampled as u64);
-        }
-        Ok(Counts { step: step as u64, ..counter.counts })
+        Ok(Counts { step: step as u64, ..counts })
     }
 
     /// Visits each measure of each changed record, with the record's newest state.
     pub(super) fn for_each_change(&self, mut visit: impl FnMut(&Measure, &[u8])) -> Result<(), ViewError> {
         let unreadable = |error| ViewError::read::<SnapshotCache>(self.old.name(), error);
-        let (mut reader, counter) = (self.old.reader(), Counter::new(self));
+        let (mut reader, classifier) = (self.old.reader(), Classifier::new(self, false));
         let new_top = self.new.map(CachedClass::top).transpose()?.flatten();
         let mut each = |change: Change<'_>| {
             let (Change::Added(record) | Change::Removed(record) | Change::Changed(_, record)) = change;
-            counter.measures(change).iter().for_each(|measure| visit(measure, record));
+            classifier.measures(change).iter().for_each(|measure| visit(measure, record));
         };
         let leaves = differing_leaves(&reader, self.old.top()?, new_top).map_err(unreadable)?;
         for stretch in &leaves.stretches(1) {
@@ -130,35 +189,47 @@ fn text(class: &CachedClass<'_>, record: &[u8], field: &str) -> Option<String> {
     Field::new(class.schema(), field)?.text(class, record).ok()?
 }
 
-struct Counter<'a> {
+/// Finds the measures that count a change.
+struct Classifier<'a> {
     pair: &'a ClassPair<'a>,
     key_plan: Option<KeyPlan>,
     /// The columns that both snapshots have, with the same type.
     columns: Vec<(&'a Column, Counted)>,
-    counts: Counts,
+    is_exact: bool,
 }
 
-impl<'a> Counter<'a> {
-    fn new(pair: &'a ClassPair<'a>) -> Self {
+impl<'a> Classifier<'a> {
+    fn new(pair: &'a ClassPair<'a>, is_exact: bool) -> Self {
         let old = pair.old.schema();
         let is_common = |new: &&Column| old.column(new.id).is_some_and(|it| it.source_type == new.source_type);
         let columns = pair.new.iter().flat_map(|new| &new.schema().columns).filter(is_common);
         let columns = columns.map(|column| (column, pair.rules.counted(&column.name))).collect();
-        Self { pair, key_plan: KeyPlan::new(old), columns, counts: Counts::default() }
+        Self { pair, key_plan: KeyPlan::new(old), columns, is_exact }
     }
 
-    fn visit(&mut self, change: Change<'_>) {
-        let totals = &mut self.counts.totals;
+    fn visit(&self, change: Change<'_>, Batch { totals, records }: &mut Batch) {
         let (record, total) = match change {
             Change::Added(record) => (record, &mut totals.added),
             Change::Removed(record) => (record, &mut totals.removed),
-            Change::Changed(record, _) => (record, &mut totals.changed),
+            Change::Changed(_, record) => (record, &mut totals.changed),
         };
         *total += 1;
-        let measures = self.measures(change);
-        if !measures.is_empty() {
-            self.add(measures, record);
+        let (measures, &ClassPair { ids, old, new, .. }) = (self.measures(change), self.pair);
+        if measures.is_empty() {
+            return;
         }
+        let mut key = Vec::new();
+        let has_key = self.key_plan.as_ref().is_some_and(|plan| plan.key_of(record, &mut key).is_ok());
+        if !has_key {
+            key = keyless_key(ids.record(record), 0).to_vec();
+        }
+        let rank = ids.border(u8::MAX, &key);
+        let with_fingerprint = |measure: Measure| {
+            let is_needed = self.is_exact && has_key && measure != Measure::Added;
+            let fingerprint = is_needed.then(|| fingerprint(ids, new.unwrap_or(old), measure.field(), rank, record));
+            (measure, fingerprint)
+        };
+        records.push(Classified { key, rank, measures: measures.into_iter().map(with_fingerprint).collect() });
     }
 
     fn measures(&self, change: Change<'_>) -> Vec<Measure> {
@@ -172,30 +243,6 @@ impl<'a> Counter<'a> {
                 self.changed_fields(new, before, after)
             }
             _ => Vec::new(),
-        }
-    }
-
-    fn add(&mut self, measures: Vec<Measure>, record: &[u8]) {
-        let mut key = Vec::new();
-        if self.key_plan.as_ref().is_none_or(|plan| plan.key_of(record, &mut key).is_err()) {
-            key = keyless_key(self.pair.ids.record(record), 0).to_vec();
-        }
-        let rank = self.pair.ids.border(u8::MAX, &key);
-        for measure in measures {
-            let all = &mut self.counts.measures;
-            let is_open_ended = matches!(measure, Measure::RemovedOfKind(_))
-                || measure.field().is_some_and(|field| field.member.is_some());
-            if is_open_ended && all.len() >= MEASURES_MAX && !all.contains_key(&measure) {
-                continue;
-            }
-            let Count { records, keys } = all.entry(measure).or_default();
-            *records += 1;
-            if keys.len() < KEYS_MAX || keys.last_key_value().is_some_and(|(last, _)| rank < *last) {
-                keys.insert(rank, key.clone());
-                if keys.len() > KEYS_MAX {
-                    keys.pop_last();
-                }
-            }
         }
     }
 

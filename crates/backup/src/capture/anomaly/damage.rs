@@ -1,14 +1,12 @@
 //! Fingerprints of all records that a suspect change deleted or overwrote. A sample would miss a few unrepaired records
 //! among thousands.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::record::KeyPlan;
 
 use super::CachedClass;
-use super::count::{ClassPair, Count};
+use super::count::Count;
 use super::history::Measure;
 use super::values::FieldName;
 use crate::snapshot::view::ViewError;
@@ -25,31 +23,13 @@ pub(super) struct DamagedRecords {
 }
 
 impl DamagedRecords {
-    /// Lists the records of each measure whose sample lacks some, within the limit.
-    pub(super) fn collect<'m>(
-        pair: &ClassPair<'_>,
-        measures: impl Iterator<Item = (&'m Measure, &'m Count)>,
-    ) -> Result<BTreeMap<Measure, Self>, ViewError> {
-        let (mut all, mut total) = (BTreeMap::new(), 0);
-        let Some(plan) = KeyPlan::new(pair.old.schema()) else { return Ok(all) };
-        for (measure, count) in measures.filter(|(measure, _)| **measure != Measure::Added) {
-            if count.records > count.keys.len() as u64 && total + count.records <= FINGERPRINTS_MAX {
-                total += count.records;
-                all.insert(measure.clone(), Self { field: measure.field().cloned(), fingerprints: Vec::new() });
-            }
-        }
-        if !all.is_empty() {
-            pair.for_each_change(|measure, record| {
-                if let Some(damaged) = all.get_mut(measure) {
-                    let fingerprint = damaged.fingerprint(pair.ids, pair.new.unwrap_or(pair.old), &plan, record);
-                    damaged.fingerprints.extend(fingerprint);
-                }
-            })?;
-        }
-        for damaged in all.values_mut() {
-            damaged.fingerprints.sort_unstable();
-        }
-        Ok(all)
+    /// The records of a measure whose sample lacks some, if all are known and fit into what is left of the limit.
+    pub(super) fn of(measure: &Measure, count: &Count, room: &mut u64) -> Option<Self> {
+        let is_complete = count.fingerprints.len() as u64 == count.records;
+        *room = room.checked_sub(count.records).filter(|_| is_complete && count.records > count.keys.len() as u64)?;
+        let mut fingerprints = count.fingerprints.clone();
+        fingerprints.sort_unstable();
+        Some(Self { field: measure.field().cloned(), fingerprints })
     }
 
     pub(super) fn forget(&mut self, ids: &IdFunctions, class: &CachedClass<'_>, record: &[u8]) {
@@ -78,6 +58,17 @@ impl DamagedRecords {
     fn fingerprint(&self, ids: &IdFunctions, class: &CachedClass<'_>, plan: &KeyPlan, record: &[u8]) -> Option<u64> {
         let mut key = Vec::new();
         plan.key_of(record, &mut key).ok()?;
-        Some(ids.border(u8::MAX, &key) ^ self.field.as_ref().map_or(0, |field| field.digest(ids, class, record)))
+        Some(fingerprint(ids, class, self.field.as_ref(), ids.border(u8::MAX, &key), record))
     }
+}
+
+/// The fingerprint of a record, given the digest of its key.
+pub(super) fn fingerprint(
+    ids: &IdFunctions,
+    class: &CachedClass<'_>,
+    field: Option<&FieldName>,
+    key_digest: u64,
+    record: &[u8],
+) -> u64 {
+    key_digest ^ field.map_or(0, |field| field.digest(ids, class, record))
 }

@@ -124,14 +124,7 @@ where
     ) -> Result<Self, ChangeSetError> {
         let graph = snapshot_graph(reference, &profile.map(|it| it.references.clone()).unwrap_or_default())?;
         let relations = Relations::new(graph, Entities::new(reference, profile).into_links().links, profile, purpose);
-        let set = ChangeSet {
-            purpose,
-            classes: BTreeMap::new(),
-            findings: Vec::new(),
-            point: None,
-            key_changes: KeyChanges::default(),
-        };
-        let (notes, authors) = (BTreeMap::new(), BTreeSet::new());
+        let (set, notes, authors) = (ChangeSet::new(purpose), BTreeMap::new(), BTreeSet::new());
         Ok(Self { reference, profile, filter, relations, set, notes, authors, records: 0, bytes: 0 })
     }
 
@@ -187,8 +180,7 @@ where
                 *self.notes.entry(note).or_default().entry(class.schema.name.clone()).or_default() += count;
             }
             let changes = self.set.classes.entry(class.schema.name.clone());
-            let changes =
-                changes.or_insert_with(|| ClassChanges { class, records: Deltas::new(), reused: BTreeSet::new() });
+            let changes = changes.or_insert_with(|| ClassChanges::new(class));
             changes.extend(records);
             changes.reused.extend(reused);
         }

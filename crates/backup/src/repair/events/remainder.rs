@@ -12,7 +12,7 @@ use super::class_names::{is_type_name, may_hold_id};
 use super::grouping::{Event, Events};
 use super::interval::{Bookkeeping, Change, ChangeId, Fate, has_word};
 use super::links::Basis;
-use crate::repair::changeset::{ChangeSet, overlaps};
+use crate::repair::changeset::{ChangeSet, ClassChanges, overlaps};
 use crate::snapshot::naming::is_log_name;
 use crate::snapshot::row_merge::changed_fields;
 use crate::snapshot::values::text;
@@ -85,6 +85,17 @@ impl Events {
             remainder.findings.splice(..0, self.groups(choice));
         }
         remainder
+    }
+
+    /// Adds to `all` those changes of one part of a revert that [`Self::left_by`] looks up. The others need no memory.
+    #[doc(hidden)]
+    pub fn keep_known(&self, all: &mut Option<ChangeSet>, part: &ChangeSet) {
+        let all = all.get_or_insert_with(|| ChangeSet::new(part.purpose));
+        for (name, changes) in &part.classes {
+            let known = changes.records.iter().filter(|(key, _)| self.interval.find(name, key).is_some());
+            let class = all.classes.entry(name.clone()).or_insert_with(|| ClassChanges::new(changes.class.clone()));
+            class.records.extend(known.map(|(key, delta)| (key.clone(), delta.clone())));
+        }
     }
 
     pub(crate) fn remainder(&self, written: &dyn Fn(&Change) -> Written, command: &str) -> Remainder {

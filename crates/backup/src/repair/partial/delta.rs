@@ -11,7 +11,9 @@
 
 mod digests;
 mod scan;
+mod tracking;
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap};
 
 use strongroom_connector::caveat::Caveat;
@@ -25,6 +27,7 @@ use strongroom_core::record::{ClassSchema, ColumnId, KeyPlan, KeySpec};
 
 use self::digests::Digests;
 use self::scan::{Budget, ClassCheck, Scan};
+pub use self::tracking::{TargetState, Tracker};
 use super::error::PartialError;
 use super::keyless::{content, copy_key, label, lacks_key};
 use super::plan::{Base, OnConflict, Origin, Plan, PlannedClass, Policy, Triple};
@@ -33,7 +36,7 @@ use super::session::{CachedSession, RECORDS_MAX, ROW_BYTES_MAX};
 use crate::snapshot::caveats;
 use crate::snapshot::profile::{OmittedColumns, rebuild_steps_of};
 use crate::snapshot::progress::Progress;
-use crate::snapshot::view::{ObjectStore, SnapshotView};
+use crate::snapshot::view::{ObjectStore, SnapshotView, compare};
 
 /// Starts each refusal that a full restore would not meet.
 const NEEDS_FULL: &str = "a full restore is needed";
@@ -73,12 +76,13 @@ pub struct DeltaJob<'a, S> {
     pub readers: usize,
     /// Counts the rows that are read.
     pub progress: &'a Progress,
+    /// For a target that gets one delta restore after another.
+    pub tracker: Option<&'a Tracker<'a, S>>,
 }
 
 struct StoredClass {
     schema: ClassSchema,
     omitted: Vec<ColumnId>,
-    digests: Digests,
 }
 
 /// The rows in which one class differs: those that only the snapshot has, and those that only the target has.
@@ -93,6 +97,8 @@ struct ClassDelta<'a> {
 pub struct FromDelta<'a, S> {
     job: DeltaJob<'a, S>,
     classes: Vec<StoredClass>,
+    /// For each class.
+    digests: OnceCell<Vec<Digests>>,
     /// The classes that the login can lock.
     writable: Vec<String>,
     context: RestoreContext,
@@ -102,7 +108,7 @@ impl<'a, S: ObjectStore> FromDelta<'a, S>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    /// Reads the snapshot's digests. `live` is the database of the job.
+    /// Reads the snapshot's digests, so that the tables are locked for less time. `live` is the database of the job.
     pub fn new(job: DeltaJob<'a, S>, live: &dyn LiveTarget) -> Result<Self, PartialError> {
         let mut session = live.connect()?;
         session.begin(Intent::Look, &[])?;
@@ -111,26 +117,92 @@ where
         let described = session.describe(&names)?.into_iter().flatten();
         let writable = described.filter(|it| it.unwritable.is_none()).map(|it| it.schema.name).collect();
         session.roll_back()?;
-        let (omitted, mut classes) = (OmittedColumns::of(job.view.body()), Vec::new());
-        for class in job.view.classes() {
-            let (schema, digests) = (class.schema().clone(), Digests::read(&class, job.view.ids())?);
-            classes.push(StoredClass { omitted: omitted.ids(&schema), schema, digests });
-        }
+        let omitted = OmittedColumns::of(job.view.body());
+        let stored = |schema: &ClassSchema| StoredClass { omitted: omitted.ids(schema), schema: schema.clone() };
+        let classes = job.view.classes().map(|class| stored(class.schema())).collect();
         let rules = job.profile.iter().flat_map(|profile| &profile.classes);
         let secrets = rules.filter_map(|(name, it)| Some((name.clone(), it.secret.clone()?))).collect();
         let why = "the delta restore has refreshed it, and an undo does not";
         let refresh = |step| RebuildStep { classes: vec!["*".to_owned()], step, why: why.to_owned() };
         let mut rebuild_steps = rebuild_steps_of(job.view)?;
         rebuild_steps.extend(job.target.refreshes(job.outline)?.into_iter().map(refresh));
-        let context = RestoreContext { secrets, rebuild_steps, ..RestoreContext::default() };
-        Ok(Self { job, classes, writable, context })
+        let context = RestoreContext { rebuild_steps, secrets, ..RestoreContext::default() };
+        let request = Self { job, classes, digests: OnceCell::new(), writable, context };
+        if !request.job.tracker.is_some_and(Tracker::has_base) {
+            request.digests()?;
+        }
+        Ok(request)
     }
 
-    fn checks(&self) -> Vec<ClassCheck<'_>> {
-        let classes = self.classes.iter();
-        classes
-            .map(|it| ClassCheck { schema: &it.schema, omitted: &it.omitted, checklist: it.digests.checklist() })
-            .collect()
+    fn digests(&self) -> Result<&[Digests], PartialError> {
+        if let Some(digests) = self.digests.get() {
+            return Ok(digests);
+        }
+        let digests = self.job.view.classes().map(|class| Digests::read(&class, self.job.view.ids()));
+        let digests = digests.collect::<Result<_, _>>()?;
+        Ok(self.digests.get_or_init(|| digests))
+    }
+
+    fn checks(&self) -> Result<Vec<ClassCheck<'_>>, PartialError> {
+        let classes = self.classes.iter().zip(self.digests()?);
+        Ok(classes
+            .map(|(it, digests)| ClassCheck {
+                schema: &it.schema,
+                omitted: &it.omitted,
+                checklist: digests.checklist(),
+            })
+            .collect())
+    }
+
+    /// Whether the records of an earlier snapshot are the rows that a target with its contents returns.
+    fn is_comparable(&self, base: &SnapshotView<'_, S>) -> bool {
+        let (view, omitted) = (self.job.view, OmittedColumns::of(base.body()));
+        base.classes().count() == self.classes.len()
+            && base.classes().zip(view.classes()).zip(&self.classes).all(|((old, new), class)| {
+                let is_whole = class.omitted.is_empty() && omitted.ids(old.schema()).is_empty();
+                old.schema() == new.schema() && (is_whole || old.entry().root == new.entry().root)
+            })
+    }
+
+    /// The same as [`Self::compare_rows`], for a target that equals an earlier snapshot.
+    fn compare_snapshots(&self, base: &SnapshotView<'_, S>) -> Result<Option<Vec<ClassDelta<'_>>>, PartialError> {
+        let (view, budget, mut count, mut deltas) = (self.job.view, Budget::default(), 0, Vec::new());
+        for ((old, new), class) in base.classes().zip(view.classes()).zip(&self.classes) {
+            let (mut live, mut wanted) = (Vec::new(), Vec::new());
+            let mut keep = |_: &str, _, before: Option<&[u8]>, after: Option<&[u8]>| {
+                count += 1;
+                for (side, record, rows) in [(&old, before, &mut live), (&new, after, &mut wanted)] {
+                    let row = record.filter(|_| count <= RECORDS_MAX && !budget.is_exceeded()).map(|it| side.row(it));
+                    rows.extend(row.filter(|row| budget.admit(row.as_ref().map_or(0, |it| it.as_bytes().len()))));
+                }
+            };
+            compare(base, view, Some(new.name()), &Progress::default(), Some(&mut keep))?;
+            if !wanted.is_empty() || !live.is_empty() {
+                let (wanted, live) =
+                    (wanted.into_iter().collect::<Result<_, _>>()?, live.into_iter().collect::<Result<_, _>>()?);
+                deltas.push(ClassDelta { class, records: new.entry().records, wanted, live });
+            }
+        }
+        Ok((count <= RECORDS_MAX && !budget.is_exceeded()).then_some(deltas))
+    }
+
+    /// Compares all rows again in the transaction, because triggers may have written anywhere.
+    fn check_side_effects(&self, session: &mut CachedSession<'_>) -> Result<(), PartialError> {
+        let ids = self.job.view.ids();
+        for check in self.checks()? {
+            if session.session.refusal(check.schema).is_some() {
+                continue;
+            }
+            let altered = || PartialError::NotAsWritten { record: check.schema.name.clone() };
+            let mut live = (*session.class(&check.schema.name, Some(check.schema))?.ok_or_else(altered)?).clone();
+            live.schema.key = KeySpec::Keyless;
+            let mut has_surplus = false;
+            session.scan(&live, &mut |row| check.check_off(row, ids).map(|is_stored| has_surplus |= !is_stored))?;
+            if has_surplus || check.checklist.missing().count() > 0 {
+                return Err(altered());
+            }
+        }
+        Ok(())
     }
 
     /// The classes that differ; `None` if that is more than one transaction may write.
@@ -138,7 +210,7 @@ where
         let DeltaJob { view, outline, target, readers, progress, .. } = self.job;
         let earlier = outline.classes.iter().map(|it| (it.name.clone(), it.clone())).collect();
         let options = CaptureOptions { earlier, readers, records_only: false, is_comparison: true };
-        let (found, checks, budget) = (target.as_source(outline)?.open(&options)?, self.checks(), Budget::default());
+        let (checks, budget, found) = (self.checks()?, Budget::default(), target.as_source(outline)?.open(&options)?);
         let surplus =
             Scan { view: found.as_ref(), checks: &checks, ids: view.ids(), budget: &budget, progress }.run(readers)?;
         found.close()?;
@@ -289,7 +361,11 @@ where
         if !definitions.differences.is_empty() {
             return refused(definitions_refusal(&definitions.differences));
         }
-        let Some(deltas) = self.compare_rows()? else { return refused(too_many()) };
+        let base = self.job.tracker.map(|it| it.read(session, &self.job, &self.writable)).transpose()?.flatten();
+        let base = base.filter(|base| self.is_comparable(base));
+        let Some(deltas) = base.map_or_else(|| self.compare_rows(), |base| self.compare_snapshots(base))? else {
+            return refused(too_many());
+        };
         let findings = [self.job.findings.clone(), definitions.notes, self.left_alone()].concat();
         let mut gathered = Gathered { findings, ..Gathered::default() };
         let stored: u64 = self.job.view.classes().map(|class| class.entry().records).sum();
@@ -315,21 +391,16 @@ where
         plan.refusals.extend(reason.map(needs_full));
     }
 
-    fn check_side_effects(&self, session: &mut CachedSession<'_>) -> Result<(), PartialError> {
-        let ids = self.job.view.ids();
-        for check in self.checks() {
-            if session.session.refusal(check.schema).is_some() {
-                continue;
-            }
-            let altered = || PartialError::NotAsWritten { record: check.schema.name.clone() };
-            let mut live = (*session.class(&check.schema.name, Some(check.schema))?.ok_or_else(altered)?).clone();
-            live.schema.key = KeySpec::Keyless;
-            let mut has_surplus = false;
-            session.scan(&live, &mut |row| check.check_off(row, ids).map(|is_stored| has_surplus |= !is_stored))?;
-            if has_surplus || check.checklist.missing().count() > 0 {
-                return Err(altered());
-            }
+    fn before_commit(
+        &self,
+        session: &mut CachedSession<'_>,
+        plan: &Plan,
+        have_triggers_fired: bool,
+    ) -> Result<(), PartialError> {
+        if have_triggers_fired {
+            self.check_side_effects(session)?;
         }
-        Ok(())
+        let is_written = |name: &str| have_triggers_fired || plan.classes.iter().any(|it| it.live.schema.name == name);
+        self.job.tracker.map_or(Ok(()), |tracker| tracker.reread(session, &is_written))
     }
 }

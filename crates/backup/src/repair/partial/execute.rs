@@ -145,9 +145,7 @@ pub(super) fn write(
         return Err(error);
     }
     // Only the triggers that fire cause a warning.
-    if triggers.iter().any(|finding| finding.severity != Severity::Info) {
-        request.check_side_effects(cached)?;
-    }
+    request.before_commit(cached, plan, triggers.iter().any(|finding| finding.severity != Severity::Info))?;
     Ok(Written { saved, context: RestoreContext { dangling, ids: cached.session.id_map(), ..context } })
 }
 

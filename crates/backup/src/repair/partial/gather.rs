@@ -172,6 +172,14 @@ where
         self
     }
 
+    /// Names the restores that the same command has committed, so that one undo takes back all.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_earlier(mut self, restores: &[strongroom_core::id::RestoreId]) -> Self {
+        self.context.earlier = restores.to_vec();
+        self
+    }
+
     /// Says whether the policy is only a default. A namesake then stops the restore instead of being overwritten.
     #[must_use]
     pub fn with_default_policy(self, has_default_policy: bool) -> Self {

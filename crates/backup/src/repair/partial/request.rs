@@ -7,6 +7,7 @@ use strongroom_connector::assigned_ids::IdMap;
 use strongroom_connector::live::{Effect, LiveClass, LiveReference};
 use strongroom_connector::row::{Row, Value};
 use strongroom_connector::source::Finding;
+use strongroom_core::id::RestoreId;
 use strongroom_core::profile::{RebuildStep, RecordRule};
 use strongroom_core::record::ClassSchema;
 
@@ -71,6 +72,10 @@ pub struct RestoreContext {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub undrop: Option<Undrop>,
+    /// The restores that the same command has committed before this one, in their order.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<RestoreId>,
 }
 
 /// What was gathered.
@@ -171,9 +176,14 @@ pub trait RestoreRequest: Known {
     #[doc(hidden)]
     fn conclude(&self, _plan: &mut Plan) {}
 
-    /// Called before the commit if triggers of the target have fired. An error rolls the transaction back.
+    /// Called when a plan is written and read back. An error rolls the transaction back.
     #[doc(hidden)]
-    fn check_side_effects(&self, _session: &mut CachedSession<'_>) -> Result<(), PartialError> {
+    fn before_commit(
+        &self,
+        _session: &mut CachedSession<'_>,
+        _plan: &Plan,
+        _have_triggers_fired: bool,
+    ) -> Result<(), PartialError> {
         Ok(())
     }
 

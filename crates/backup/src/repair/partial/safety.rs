@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A copy without an outcome belongs to a run that died during COMMIT; the next run resolves it (see
-//! [`super::settle`]). This module never removes a copy.
+//! [`super::settle`]). A copy stays until its owner removes it.
 //!
 //! ```text
 //!  copy    = bytes(encrypted location)  bytes(encrypted content)
@@ -201,6 +201,13 @@ impl<'a> SafetyVault<'a> {
     pub(super) fn keep_with(&self, copy: &SafetyCopy, known: &RestoreContext) -> Result<(), PartialError> {
         let path = self.path(&copy.restore.to_string(), "copy");
         durable_write(&self.disk, &path, &self.encrypted(copy, known)?).map_err(PartialError::NotKept)
+    }
+
+    /// Removes a copy that nobody will need, with its outcome.
+    #[doc(hidden)]
+    pub fn remove(&self, restore: RestoreId) -> Result<(), PartialError> {
+        let remove = |kind| self.disk.remove(&self.path(&restore.to_string(), kind));
+        remove("copy").and_then(|()| remove("outcome")).map_err(PartialError::NotKept)
     }
 
     /// Replaces the copy of the same restore, atomically.

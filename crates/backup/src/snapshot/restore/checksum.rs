@@ -30,7 +30,7 @@ impl Checksum {
         self.merge(Self { records: 1, digests: u128::from_be_bytes(digest.0) });
     }
 
-    const fn merge(&mut self, other: Self) {
+    pub(super) const fn merge(&mut self, other: Self) {
         self.records += other.records;
         self.digests = self.digests.wrapping_add(other.digests);
     }

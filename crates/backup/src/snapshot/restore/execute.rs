@@ -1,29 +1,23 @@
 //! Plans and executes a full restore.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::comparison::Difference;
 use strongroom_connector::journal::{JournalEntry, Journals};
 use strongroom_connector::source::{Finding, NativeBlob, Severity, SourceError, SourceMetadata};
-use strongroom_connector::target::{
-    Ending, FeedRecord, Load, LoadPlan, OnDifference, RestoreOptions, SetAside, Target,
-};
+use strongroom_connector::target::{Ending, Load, LoadPlan, OnDifference, RestoreOptions, SetAside, Target};
 use strongroom_core::error::Code;
-use strongroom_core::id::RecordDigest;
 use strongroom_core::record::ClassSchema;
-use strongroom_core::tree::leaf::Leaf;
-use strongroom_masking::ClassMasker;
 
 use super::checksum::{Checksum, Loaded};
+use super::loading::load_all;
 use super::verification::{Verification, VerificationJob, read_back};
-use crate::snapshot::masking::{Masker, RecordMasker};
+use crate::snapshot::masking::Masker;
 use crate::snapshot::progress::Progress;
 use crate::snapshot::spill::SpillArea;
 use crate::snapshot::tree_builder::CaptureError;
-use crate::snapshot::view::{ClassView, ObjectStore, SnapshotView, ViewError};
+use crate::snapshot::view::{ObjectStore, SnapshotView, ViewError};
 
 /// What a whole restore needs.
 pub struct RestoreJob<'a, S> {
@@ -268,7 +262,13 @@ where
         readers: job.loaders,
         progress: job.progress,
     };
-    let (classes, found) = read_back(&judge, &checksums).map_err(RestoreError::Verification)?;
+    let (built, read) = std::thread::scope(|scope| {
+        let building = scope.spawn(|| load.beside_verification());
+        let read = read_back(&judge, &checksums);
+        (building.join().unwrap_or(Err(SourceError::Stopped)), read)
+    });
+    built?;
+    let (classes, found) = read.map_err(RestoreError::Verification)?;
     let mut comparison = load.finish(native, &found)?;
     findings.append(&mut comparison.notes);
     comparison.differences.extend(crate::snapshot::caveats::unreadable(job.view.body()).map(|class| Difference {
@@ -283,115 +283,4 @@ where
     let mut verdict = Verification { is_masked, ..Verification::new(classes, comparison) };
     verdict.allow(&[load.allowed(), rejected].concat());
     Ok((written, findings, verdict))
-}
-
-/// Returns the number of records, and the checksums of the classes that the target has read.
-fn load_all<'a, S: ObjectStore>(
-    job: &RestoreJob<'a, S>,
-    load: &dyn Load,
-) -> Result<(u64, BTreeMap<&'a str, Loaded>), RestoreError>
-where
-    S::Error: std::error::Error + Send + Sync + 'static,
-{
-    let mut classes: Vec<ClassView<'_, S>> = job.view.classes().collect();
-    // Rows times columns stands in for bytes, which the manifest does not tell by class.
-    let weight = |class: &ClassView<'_, S>| class.entry().records.saturating_mul(class.schema().columns.len() as u64);
-    classes.sort_by_key(|class| std::cmp::Reverse(weight(class)));
-    let work = Mutex::new(classes.into_iter().collect::<VecDeque<_>>());
-    let written = AtomicU64::new(0);
-    let sums = Mutex::new(BTreeMap::new());
-    let stop = AtomicBool::new(false);
-    let error: Mutex<Option<RestoreError>> = Mutex::new(None);
-    std::thread::scope(|scope| {
-        for lane in 0..job.loaders {
-            let (work, written, sums, stop, error) = (&work, &written, &sums, &stop, &error);
-            scope.spawn(move || {
-                while !stop.load(Ordering::Relaxed) {
-                    let next = work.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
-                    let Some(class) = next else { break };
-                    match load_class(job, load, lane, &class, stop) {
-                        Ok((records, checksum)) => {
-                            sums.lock()
-                                .unwrap_or_else(PoisonError::into_inner)
-                                .extend(checksum.map(|it| (class.name(), it)));
-                            written.fetch_add(records, Ordering::Relaxed);
-                        }
-                        Err(failure) => {
-                            stop.store(true, Ordering::Relaxed);
-                            error.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(failure);
-                        }
-                    }
-                }
-            });
-        }
-    });
-    match error.into_inner().unwrap_or_else(PoisonError::into_inner) {
-        Some(error) => Err(error),
-        None => Ok((written.into_inner(), sums.into_inner().unwrap_or_else(PoisonError::into_inner))),
-    }
-}
-
-enum FeedStop {
-    View(ViewError),
-    Target(SourceError),
-}
-
-impl From<ViewError> for FeedStop {
-    fn from(error: ViewError) -> Self {
-        Self::View(error)
-    }
-}
-
-fn load_class<S: ObjectStore>(
-    job: &RestoreJob<'_, S>,
-    load: &dyn Load,
-    lane: usize,
-    class: &ClassView<'_, S>,
-    stop: &AtomicBool,
-) -> Result<(u64, Option<Loaded>), RestoreError>
-where
-    S::Error: std::error::Error + Send + Sync + 'static,
-{
-    let (mut view_error, ids) = (None, job.view.ids());
-    let mut masker = RecordMasker::new(job.masker, ids, class.schema());
-    let (mut original, mut checksum, mut is_changed) = (Checksum::default(), Checksum::default(), false);
-    let mut feed = |take: &mut dyn FnMut(&FeedRecord<'_>) -> Result<(), SourceError>| {
-        (original, checksum) = (Checksum::default(), Checksum::default());
-        let mut take = |record: &FeedRecord<'_>, digest: Option<RecordDigest>| {
-            let Some(masker) = &mut masker else { return take(record) };
-            let changed = masker.feed(record, &mut *take)?;
-            is_changed |= changed.is_some();
-            checksum.add(changed.or(digest).unwrap_or_else(|| ids.record(record.record)));
-            Ok(())
-        };
-        let walked = class.for_each_leaf(|leaf: &Leaf| {
-            if stop.load(Ordering::Relaxed) {
-                return Err(FeedStop::Target(SourceError::Stopped));
-            }
-            for at in 0..leaf.len() {
-                let record = leaf.record(at);
-                let large = class.large_values(record)?;
-                take(&FeedRecord { record, large: &large }, leaf.digest(at)).map_err(FeedStop::Target)?;
-            }
-            (0..leaf.len()).filter_map(|at| leaf.digest(at)).for_each(|digest| original.add(digest));
-            job.progress.records.fetch_add(leaf.len() as u64, Ordering::Relaxed);
-            Ok(())
-        });
-        match walked {
-            Ok(()) => Ok(original.records),
-            Err(FeedStop::Target(error)) => Err(error),
-            Err(FeedStop::View(error)) => {
-                view_error = Some(error);
-                Err(SourceError::Stopped)
-            }
-        }
-    };
-    let loaded = load.load(lane, class.schema(), &mut feed);
-    let has_changed_keys = job.masker.and_then(|it| it.class(class.name())).is_some_and(ClassMasker::has_changed_keys);
-    match (loaded, view_error) {
-        (_, Some(error)) => Err(error.into()),
-        (loaded, None) if has_changed_keys => Ok((loaded?, Some(Loaded::Altered(checksum)))),
-        (loaded, None) if is_changed => Ok((loaded?, Some(Loaded::Masked(checksum)))),
-        (loaded, None) => Ok((loaded?, (original.records == class.entry().records).then_some(Loaded::Exact(original)))),
-    }
 }

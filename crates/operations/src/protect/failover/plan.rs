@@ -1,6 +1,6 @@
 //! Reads the cluster for the planner, and adds who must do what.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -18,6 +18,7 @@ use strongroom_proto::operators::v1::{AgentRow, DepotRow, Listing, SnapshotRow, 
 use strongroom_retention::journal::JournalStatus;
 use strongroom_retention::suspects::Assessment;
 
+use super::warm::reported;
 use crate::Client;
 use crate::installation::coordinator::Coordinator;
 use crate::installation::coordinator::forecast::Forecast;
@@ -175,11 +176,12 @@ pub fn plan(client: &Client, region: &str) -> Result<RegionPlan, Failure> {
 
 pub(super) fn plan_with(coordinator: &mut Coordinator, hosts: &Hosts, region: &str) -> Result<RegionPlan, Failure> {
     hosts.require_region(region)?;
-    let mut sources = Vec::new();
+    let (mut sources, mut warm) = (Vec::new(), BTreeMap::new());
     for row in coordinator.sources()?.into_values().filter(|row| !row.is_imported) {
         sources.extend(hosts.source(coordinator, &row.source, region)?);
+        warm.extend(reported::recovery_time(&row).map(|time| (name(&row).to_owned(), time)));
     }
-    let sources = planner::plan(region, &sources, &Rates::default());
+    let sources = planner::plan_with(region, &sources, &Rates::default(), &warm);
     let liveness = Some(hosts.forecast.region_liveness(&hosts.topology, region)).filter(|it| *it != Liveness::Unknown);
     let automatic = super::settings::read(coordinator)?.is_automatic;
     let mut actions = actions(region, &sources, automatic);

@@ -8,7 +8,7 @@ use serde::Serialize;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::standby::StandbyTarget;
 use strongroom_connector::comparison::Difference;
-use strongroom_connector::source::Severity;
+use strongroom_connector::source::{Finding, Severity};
 use strongroom_connector::target::RestoreOptions;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
@@ -17,13 +17,15 @@ use strongroom_platform::clock::MonotonicTime;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::move_source::Step;
 use strongroom_proto::operators::v1::{
-    AdoptSource, DepotRow, FenceAgent, FinishMove, MoveSource, MoveState, Recovery, SourceRow,
+    AdoptSource, FenceAgent, FinishMove, MoveSource, MoveState, Recovery, SourceRow,
 };
 
 use super::adopt::Adoption;
+use super::depots::StandbyDepots;
 use super::plan::Hosts;
 use super::target::{self, RestoreLogin};
 use super::unsent;
+use super::warm::{Progress, WarmStandby};
 use crate::Client;
 use crate::installation::agents::BackupRequest;
 use crate::installation::coordinator::Coordinator;
@@ -31,7 +33,6 @@ use crate::installation::coordinator::rows::{self, bytes};
 use crate::installation::depots::CatalogSource;
 use crate::installation::stored_policy::read_source;
 use crate::network::backup;
-use crate::network::depots::read_from;
 use crate::read::point::RecoveryPoint;
 use crate::read::reader::SelectedSnapshot;
 use crate::restore::full::{self, FullRequest, FullRestore};
@@ -106,6 +107,17 @@ pub(super) fn own_agent(client: &Client) -> Result<AgentFolder, Failure> {
     })
 }
 
+pub(super) fn require_operator_and_key(client: &Client, purpose: &str) -> Result<(), Failure> {
+    if client.is_without_operator() {
+        return Err(Failure::new(Code::Usage, format!("{purpose} needs an operator's identity"))
+            .advise("Give --identity DIR. docs/operations/access.md shows how to enrol one on this host."));
+    }
+    let key = client.key_path().ok_or_else(|| {
+        Failure::new(Code::Usage, format!("{purpose} needs the key that decrypts it")).advise("Give --key FILE.")
+    })?;
+    client.open_key(&key, &format!("can't open the key file {}", key.display())).map(drop)
+}
+
 pub(super) fn find_source(coordinator: &mut Coordinator, source: &str) -> Result<SourceRow, Failure> {
     let mut known = coordinator.sources()?;
     let row = known.remove(source).ok_or_else(|| rows::unknown(source, &known.into_keys().collect::<Vec<_>>()))?;
@@ -119,14 +131,7 @@ pub(super) fn blocked(what: String, next: impl Into<String>) -> Failure {
 impl<'a> Context<'a> {
     pub(super) fn open(client: &'a Client, options: Options, region: Option<&'a str>) -> Result<Self, Failure> {
         let folder = own_agent(client)?;
-        if client.is_without_operator() {
-            return Err(Failure::new(Code::Usage, "taking over a source needs an operator's identity")
-                .advise("Give --identity DIR. docs/operations/access.md shows how to enrol one on this host."));
-        }
-        let key = client.key_path().ok_or_else(|| {
-            Failure::new(Code::Usage, "taking over a source needs the key that decrypts it").advise("Give --key FILE.")
-        })?;
-        client.open_key(&key, &format!("can't open the key file {}", key.display()))?;
+        require_operator_and_key(client, "taking over a source")?;
         let mut coordinator = Coordinator::open(client)?;
         let mut hosts = Hosts::read(client, &mut coordinator)?;
         hosts.topology.jurisdiction_of_agent(folder.agent())?;
@@ -157,25 +162,9 @@ impl<'a> Context<'a> {
         })
     }
 
-    /// Opens the newest complete snapshot that a reachable depot outside the lost region holds, preferably in this region.
     fn open_snapshot(&mut self, row: &SourceRow) -> Result<(CatalogSource, SelectedSnapshot), Failure> {
-        let mut source = CatalogSource::read(&mut self.coordinator, row)?;
-        source.declare_reader(self.client, &mut self.coordinator)?;
-        let region = |depot: &DepotRow| self.hosts.region_of(&depot.site);
-        let found = source.snapshots.iter().filter(|it| it.is_complete).find_map(|snapshot| {
-            let holds =
-                |depot: &&DepotRow| snapshot.places.contains(&depot.name) && self.region != Some(&region(depot));
-            let holders: Vec<DepotRow> = self.hosts.topology.depots.iter().filter(holds).cloned().collect();
-            (!holders.is_empty()).then_some((&snapshot.snapshot, holders))
-        });
-        let (snapshot, mut holders) = found.ok_or_else(|| {
-            let what = format!("no reachable depot holds a complete snapshot of {}", source.name);
-            blocked(what, format!("See where its copies are: strongroom snapshots {}", source.name))
-        })?;
-        holders.sort_by_key(|depot| region(depot) != self.hosts.region_of(&self.site));
-        let reader = read_from(self.client, &source, snapshot, &holders)?;
-        let selected = SelectedSnapshot::of(reader, snapshot)?;
-        Ok((source, selected))
+        let depots = StandbyDepots { hosts: &self.hosts, site: &self.site, lost_region: self.region };
+        depots.open_snapshot(self.client, &mut self.coordinator, row)
     }
 }
 
@@ -190,6 +179,8 @@ pub(super) struct Takeover {
     restores: bool,
     /// Whether an earlier attempt may have restored the target already.
     is_resumed: bool,
+    /// Whether the target is the source's warm standby.
+    is_warm: bool,
     pub(super) report: MoveReport,
 }
 
@@ -227,8 +218,9 @@ impl Takeover {
             target: cx.client.redact(&target.url),
             ..MoveReport::default()
         };
-        let mut takeover =
-            Self { row, read_at: cx.client.clock.monotonic(), target, restore_as, restores, is_resumed, report };
+        let is_warm = WarmStandby::is_at(cx.client, &cx.folder, source, rows::id_of(&row)?, &target);
+        let read_at = cx.client.clock.monotonic();
+        let mut takeover = Self { row, read_at, target, restore_as, restores, is_resumed, is_warm, report };
         if !takeover.is_in("adopted") {
             takeover.check(cx)?;
         }
@@ -255,7 +247,7 @@ impl Takeover {
             self.advance(cx, &mut selected)?;
             self.report.snapshot = Some(selected.head().snapshot.to_string());
             notes.extend(crate::read::suspect::warning(&selected));
-            let readiness = target::readiness(cx.client, selected, self.restore_request(cx))
+            let readiness = target::readiness(cx.client, selected, self.restore_request(cx, self.is_warm))
                 .map_err(|failure| suggest_restore_login(cx, failure))?;
             problems = readiness.problems;
             notes.push(readiness.unchecked);
@@ -291,8 +283,8 @@ impl Takeover {
         self.is_resumed && self.row.move_state.as_ref().is_some_and(|it| it.phase == phase)
     }
 
-    fn restore_request(&self, cx: &Context<'_>) -> FullRequest<'_> {
-        let options = Options { replace: cx.options.replace || self.is_resumed, ..cx.options };
+    fn restore_request(&self, cx: &Context<'_>, replace: bool) -> FullRequest<'_> {
+        let options = Options { replace: replace || cx.options.replace || self.is_resumed, ..cx.options };
         target::request(self.restore_as.as_ref().unwrap_or(&self.target), options)
     }
 
@@ -331,8 +323,12 @@ impl Takeover {
         let state = self.row.move_state.clone().ok_or_else(|| self.stopped())?;
         // The plan's problems were warnings. From here on, only the restore can leave the move incomplete.
         self.report.incomplete = None;
+        let mut warm = WarmStandby::lock(&cx.folder, &self.report.source).unwrap_or_else(|failure| {
+            cx.client.warn(failure.chain().join(": "));
+            None
+        });
         if state.phase == "fenced" && self.restores {
-            self.restore(cx, &state)?;
+            self.restore(cx, &state, warm.as_mut().filter(|_| self.is_warm))?;
         }
         if state.phase != "adopted" {
             let (source, selected) = cx.open_snapshot(&self.row)?;
@@ -346,31 +342,40 @@ impl Takeover {
             self.step(cx, Step::Adopt(adopt), "was not handed to this host's agent")?;
         }
         self.report.done = true;
+        // If this fails, the next refresh repeats it.
+        drop(warm.map(|it| it.end(cx.client)));
         let recovery = self.state().and_then(|it| it.recovery.clone());
         self.report.snapshot = recovery.as_ref().map(|it| hex::encode(&it.snapshot));
         (self.report.rpo_ms, self.report.rto_ms) = recovery.map(|it| (it.rpo_ms, it.rto_ms)).unzip();
         Ok(())
     }
 
-    fn restore(&mut self, cx: &mut Context<'_>, state: &MoveState) -> Result<(), Failure> {
+    fn restore(
+        &mut self,
+        cx: &mut Context<'_>,
+        state: &MoveState,
+        warm: Option<&mut WarmStandby>,
+    ) -> Result<(), Failure> {
         let (source, mut selected) = cx.open_snapshot(&self.row)?;
         self.advance(cx, &mut selected)?;
         let snapshot = selected.head().snapshot;
         let taken_us =
             source.snapshots.iter().find(|it| it.snapshot == snapshot.to_string()).map_or(0, |it| it.cut_wall_us);
         let taken_us = self.report.point.as_ref().map_or(taken_us, |point| point.time.0);
-        let restore = FullRestore::prepare(cx.client, selected, self.restore_request(cx))?;
-        let findings = restore.plan().findings.clone();
-        let outcome = restore.run()?.outcome;
-        for finding in findings.iter().chain(&outcome.findings).filter(|it| it.severity != Severity::Info) {
-            cx.client.warn(text::shown(&format!("{}: {}: {}", self.report.source, finding.subject, finding.message)));
-        }
-        for difference in &strongroom_connector::similar::merge_differences(&outcome.verdict.differences) {
-            cx.client.warn(format!("{}: {}", self.report.source, describe(difference)));
-        }
-        match full::failure(&self.report.target, &outcome) {
-            Some(failure) if !outcome.published || outcome.set_aside.is_some() => return Err(failure),
-            failure => self.report.incomplete = failure.map(|it| it.to_string()),
+        let login = self.restore_as.as_ref().unwrap_or(&self.target);
+        let updated = warm.map(|it| it.update(cx.client, login, &selected, cx.options.restore, false));
+        match updated.unwrap_or(Ok(Progress::NeedsFullRestore { replace: false })) {
+            Ok(Progress::Verified { findings, .. }) => {
+                self.warn_of(cx, &findings);
+                let first = findings.iter().find(|it| it.severity == Severity::Incomplete);
+                self.report.incomplete = first.map(|it| text::shown(&format!("{}: {}", it.subject, it.message)));
+            }
+            Ok(Progress::NeedsFullRestore { replace }) => self.restore_in_full(cx, selected, replace)?,
+            Err(failure) if failure.code() == Code::Interrupted => return Err(failure),
+            Err(failure) => {
+                cx.client.warn(format!("{} is restored in full: {}", self.report.source, failure.chain().join(": ")));
+                self.restore_in_full(cx, selected, true)?;
+            }
         }
         let recovery = Recovery {
             snapshot: snapshot.0.to_vec(),
@@ -385,6 +390,27 @@ impl Takeover {
         );
         cx.client.observer.notice(&format!("Restored {what} into {target}, and verified it."));
         Ok(())
+    }
+
+    fn restore_in_full(&mut self, cx: &Context<'_>, selected: SelectedSnapshot, replace: bool) -> Result<(), Failure> {
+        let restore = FullRestore::prepare(cx.client, selected, self.restore_request(cx, replace))?;
+        let findings = restore.plan().findings.clone();
+        let outcome = restore.run()?.outcome;
+        self.warn_of(cx, &[findings, outcome.findings.clone()].concat());
+        for difference in &strongroom_connector::similar::merge_differences(&outcome.verdict.differences) {
+            cx.client.warn(format!("{}: {}", self.report.source, describe(difference)));
+        }
+        match full::failure(&self.report.target, &outcome) {
+            Some(failure) if !outcome.published || outcome.set_aside.is_some() => return Err(failure),
+            failure => self.report.incomplete = failure.map(|it| it.to_string()),
+        }
+        Ok(())
+    }
+
+    fn warn_of(&self, cx: &Context<'_>, findings: &[Finding]) {
+        for finding in findings.iter().filter(|it| it.severity != Severity::Info) {
+            cx.client.warn(text::shown(&format!("{}: {}: {}", self.report.source, finding.subject, finding.message)));
+        }
     }
 
     fn release(&self, cx: &mut Context<'_>) -> Result<(), Failure> {

@@ -13,6 +13,7 @@ use strongroom_model::text;
 use strongroom_proto::operators::v1::SourceRow;
 
 use super::takeover::{Options, blocked};
+use super::warm::WarmStandby;
 use crate::Client;
 use crate::installation::coordinator::Coordinator;
 use crate::installation::coordinator::rows::{id_of, is_continuous, name};
@@ -84,6 +85,13 @@ impl LocalStandby {
         let topology = Topology::read(&mut Coordinator::look(client)?)?;
         let own = topology.agent(&folder.agent().to_string()).filter(|own| own.name == source.standby);
         own.map(|own| select(client, &folder, &own.name, source, None).map(|it| Self(it, source.clone()))).transpose()
+    }
+
+    /// Whether the target is the source's warm standby, which a failover may overwrite.
+    #[doc(hidden)]
+    pub fn is_warm(&self, client: &Client) -> Result<bool, Failure> {
+        let (source, folder) = (id_of(&self.1)?, client.agent_folder()?);
+        Ok(folder.is_some_and(|folder| WarmStandby::is_at(client, &folder, name(&self.1), source, &self.0)))
     }
 
     /// What would keep the application from working after a failover to a snapshot. Nothing is written.

@@ -7,7 +7,9 @@ use strongroom_core::contract::BackupPolicy;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_proto::operators::v1::{DepotRow, SnapshotRow, SourceRow};
-use strongroom_simulator::document::{Bytes, BytesPerSecond, Depot, Document, Failover, Host, Seconds, Site, Source};
+use strongroom_simulator::document::{
+    Bytes, BytesPerSecond, Depot, Document, Failover, Host, Seconds, Site, Source, WarmStandbys,
+};
 
 use crate::Client;
 use crate::installation::coordinator::Coordinator;
@@ -15,6 +17,7 @@ use crate::installation::coordinator::members::ask_leader;
 use crate::installation::coordinator::rows::{is_in, name};
 use crate::installation::stored_policy::read_source;
 use crate::protect::failover::plan::{Hosts, newest_snapshots};
+use crate::protect::failover::warm::reported;
 
 const DAY_S: u64 = 24 * 60 * 60;
 
@@ -61,6 +64,7 @@ pub fn export(client: &Client) -> Result<ScenarioDocument, Failure> {
         document.sites.entry(at.clone()).or_insert_with(|| site(&member.region));
         document.coordinators.insert(member.name, Host { site: at });
     }
+    let mut warm = WarmStandbys::default();
     for row in coordinator.sources()?.into_values().filter(|row| !row.is_imported) {
         let (row, policy) = read_source(&mut coordinator, &row.source)?;
         let Some(agent) = row.facts.as_ref().and_then(|facts| topology.agent(&hex::encode(&facts.agent))) else {
@@ -81,10 +85,13 @@ pub fn export(client: &Client) -> Result<ScenarioDocument, Failure> {
                 .filter(|it| *it != agent.name && document.agents.contains_key(it)),
             ..with_sizes(of_policy(&policy), &row, &snapshots, &document.depots)
         };
+        let time = reported::recovery_time(&row).filter(|_| source.standby.is_some());
+        warm.warm_standbys.extend(time.map(|it| (name(&row).to_owned(), Seconds(it.as_secs() + 1))));
         document.sources.insert(name(&row).to_owned(), source);
     }
-    let toml =
-        document.to_toml().map_err(|error| Failure::because(Code::Internal, "can't write the scenario", error))?;
+    let toml = document
+        .to_toml_with(&warm)
+        .map_err(|error| Failure::because(Code::Internal, "can't write the scenario", error))?;
     Ok(ScenarioDocument { toml })
 }
 

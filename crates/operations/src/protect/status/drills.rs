@@ -9,6 +9,7 @@ use strongroom_proto::operators::v1::{DrillResult, SourceRow};
 use super::model::SourceSeen;
 use crate::installation::coordinator::rows;
 use crate::installation::finding::Finding;
+use crate::protect::failover::warm;
 
 /// The kind of finding for a source with a drill whose newest run failed.
 pub const DRILL_FAILED: &str = "drill_failed";
@@ -18,7 +19,7 @@ pub const DRILL_FAILED: &str = "drill_failed";
 pub struct DrillSeen {
     /// The drill's name.
     pub drill: String,
-    /// `full`, `records` or `region-loss`.
+    /// `full`, `records` or `region-loss`; in `status`, also `warm-standby` for the last refresh of a warm standby.
     pub kind: String,
     /// When it ended.
     #[serde(serialize_with = "super::model::time")]
@@ -80,8 +81,14 @@ impl DrillSeen {
     }
 }
 
+/// The newest results of a source's drills, without the refresh of its warm standby.
+#[doc(hidden)]
+pub fn results(row: &SourceRow) -> impl Iterator<Item = DrillSeen> {
+    row.drills.iter().filter(|it| it.kind != warm::NAME).cloned().map(DrillSeen::from)
+}
+
 pub(super) fn finding(source: &SourceSeen) -> Option<Finding> {
-    let failed: Vec<&DrillSeen> = source.drills.iter().filter(|drill| !drill.passed).collect();
+    let failed: Vec<&DrillSeen> = source.drills.iter().filter(|it| !it.passed && it.kind != warm::NAME).collect();
     let newest = failed.last()?;
     let sentence = |it: &&DrillSeen| format!("the drill {} {} at {}", it.drill, it.result(), text::time(it.time));
     let mut command = format!("strongroom drill run {}", source.name);

@@ -28,6 +28,7 @@ use crate::installation::coordinator::forecast::Forecast;
 use crate::installation::coordinator::members::ask_leader;
 use crate::installation::coordinator::topology::{Spread, Topology};
 use crate::installation::finding::Finding;
+use crate::protect::failover::warm;
 use crate::protect::runs::{self, Histories, RunLine};
 
 /// The timeout for a member's status.
@@ -48,7 +49,10 @@ pub(super) fn gather_with(
     let forecast = Forecast::read(coordinator)?;
     let topology = Topology::read(coordinator)?;
     let (mut sources, mut findings, is_room) = (Vec::new(), Vec::new(), !coordinator.has_scheduler());
-    for row in coordinator.sources()?.into_values() {
+    for mut row in coordinator.sources()?.into_values() {
+        let is_warm = warm::reported::is_expected(&row);
+        row.drills.retain(|it| is_warm || it.kind != warm::NAME);
+        findings.extend(super::warm_standby::finding(coordinator, &row, clock.wall())?);
         findings.extend(super::standby::finding(&row, &topology, &forecast));
         findings.extend(super::damage::of_source(&row, is_room));
         findings.extend(super::damage::of_lost_snapshots(&row));

@@ -20,5 +20,5 @@ pub fn revert(
     request: &RevertRequest<'_>,
     approve: ApproveRevert<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
-    revert_changes(client, request, Scope::Options(EventRequest::default()), approve)
+    revert_changes(client, request, Scope::Options(EventRequest::default()), approve, None)
 }
