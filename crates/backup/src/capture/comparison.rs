@@ -60,6 +60,14 @@ pub struct Comparison {
     pub tags: Vec<String>,
 }
 
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    #[serde(flatten)]
+    comparison: Comparison,
+    #[serde(default, skip_serializing_if = "is_default")]
+    is_unconnected: bool,
+}
+
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
@@ -68,6 +76,18 @@ impl Comparison {
     /// What a manifest records; `None` if its snapshot was taken by a release without detection.
     pub fn of(body: &ManifestBody) -> Option<Self> {
         serde_json::from_str(body.source_position.get(MANIFEST_KEY)?).ok()
+    }
+
+    /// Its form in a manifest.
+    pub(crate) fn stored(&self, is_unconnected: bool) -> serde_json::Result<String> {
+        serde_json::to_string(&Stored { comparison: self.clone(), is_unconnected })
+    }
+
+    /// Whether the backup found that no suspect record has parts, so that the counts describe the damage.
+    #[doc(hidden)]
+    pub fn is_unconnected(body: &ManifestBody) -> bool {
+        let stored = body.source_position.get(MANIFEST_KEY).and_then(|it| serde_json::from_str::<Stored>(it).ok());
+        stored.is_some_and(|it| it.is_unconnected)
     }
 
     /// Whether the snapshot is suspect.

@@ -8,6 +8,7 @@ mod class;
 mod class_reader;
 mod compare;
 mod fields;
+mod known_changes;
 pub(crate) mod parallel;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ pub(crate) use class_reader::with_reader;
 pub use compare::{ClassDifference, RecordChange, RecordVisit, compare, not_compared};
 pub use fields::Fields;
 pub use fields::HIDDEN;
+pub(crate) use known_changes::KnownChanges;
 pub use strongroom_connector::key_text::{KeyTextError, key_text, parse_key};
 use strongroom_connector::source::NativeBlob;
 pub(crate) use strongroom_connector::value_text::inline_value;
@@ -133,6 +135,7 @@ pub struct SnapshotView<'a, S> {
     ids: &'a IdFunctions,
     body: &'a ManifestBody,
     schemas: BTreeMap<String, ClassSchema>,
+    known: &'a [KnownChanges],
 }
 
 impl<'a, S: ObjectStore> SnapshotView<'a, S>
@@ -153,7 +156,12 @@ where
         if let Some(entry) = body.classes.iter().find(|entry| entry.captured && !schemas.contains_key(&entry.name)) {
             return Err(ViewError::damaged(&entry.name, Malformed::new("class without a schema")));
         }
-        Ok(Self { store, ids, body, schemas })
+        Ok(Self { store, ids, body, schemas, known: &[] })
+    }
+
+    /// The same with changes that lead to its trees, which comparisons then use.
+    pub(crate) fn with_known(self, known: &'a [KnownChanges]) -> Self {
+        Self { known, ..self }
     }
 
     /// The manifest's body.
@@ -175,7 +183,7 @@ where
     pub fn classes(&self) -> impl Iterator<Item = ClassView<'_, S>> {
         self.body.classes.iter().filter(|entry| entry.captured).filter_map(|entry| {
             let schema = self.schemas.get(&entry.name)?;
-            Some(ClassView::new(self.store, self.ids, entry, schema))
+            Some(ClassView::new(self.store, self.ids, entry, schema, self.known))
         })
     }
 

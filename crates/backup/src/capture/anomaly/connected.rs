@@ -12,25 +12,25 @@ use super::state::Evidence;
 use super::values::FieldName;
 use crate::capture::comparison::{Anomaly, AnomalyKind};
 use crate::repair::changeset::{ChangeSetError, overlaps};
-use crate::repair::events::{Change, Choice, Events, Fate};
+use crate::repair::events::{Change, Choice, Events, Fate, Group};
 use crate::snapshot::progress::Progress;
 
 /// The most connected records that are watched for each class and field.
 const KEYS_MAX: usize = 512;
 
 /// Drops the anomalies that only bookkeeping caused, stops watching other people's work, and adds evidence for the
-/// connected damage. `evidence` has one entry for each anomaly.
+/// connected damage. `evidence` has one entry for each anomaly. Returns whether there is suspect damage, and none of it has parts.
 pub(super) fn revise(
     [old, new]: [&CachedSnapshot<'_>; 2],
     profile: Option<&Profile>,
     anomalies: &mut Vec<Anomaly>,
     evidence: &mut Vec<(String, Evidence)>,
     is_explicit: &dyn Fn(&str) -> bool,
-) -> Result<(), ChangeSetError> {
+) -> Result<bool, ChangeSetError> {
     let (positions, suspicions): (Vec<usize>, Vec<_>) =
         anomalies.iter().enumerate().filter_map(|(at, it)| Some((at, it.suspicion()?))).unzip();
     if suspicions.is_empty() {
-        return Ok(());
+        return Ok(false);
     }
     let events = Events::between(old, new, None, profile, &Progress::default())?;
     let choice = events.suspect(&suspicions);
@@ -58,7 +58,7 @@ pub(super) fn revise(
             evidence.push((class.to_owned(), Evidence::Records(sample)));
         }
     }
-    Ok(())
+    Ok(events.all().iter().all(|it| events.parts(it) == 0 || choice.group_of(it) == Group::LeftAlone))
 }
 
 fn tree_key(snapshot: &CachedSnapshot<'_>, change: &Change) -> Vec<u8> {

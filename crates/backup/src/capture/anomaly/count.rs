@@ -22,6 +22,8 @@ const SAMPLE_LEAVES: usize = 32;
 
 /// Leaves that one thread compares at a time. Neighbours share compressed frames.
 const LEAVES_AT_ONCE: usize = 64;
+/// The same for changes that are at hand.
+const RECORDS_AT_ONCE: usize = 2048;
 
 /// The most fingerprints that all measures of a class hold while it is not known which are suspect.
 const FINGERPRINTS_HELD_MAX: u64 = 4 * FINGERPRINTS_MAX;
@@ -108,12 +110,26 @@ impl ClassPair<'_> {
     /// Counts the changes. If `may_sample` is set and many leaves differ, the counts are estimates.
     pub(super) fn count(&self, may_sample: bool) -> Result<Counts, ViewError> {
         let unreadable = |error| ViewError::read::<SnapshotCache>(self.old.name(), error);
-        let new_top = self.new.map(CachedClass::top).transpose()?.flatten();
-        let leaves = differing_leaves(&self.old.reader(), self.old.top()?, new_top).map_err(unreadable)?;
+        let (old_top, new_top) = (self.old.top()?, self.new.map(CachedClass::top).transpose()?.flatten());
+        let leaves = differing_leaves(&self.old.reader(), old_top, new_top).map_err(unreadable)?;
         let stretches = leaves.stretches(1);
         let step = if may_sample { (stretches.len() / SAMPLE_LEAVES).clamp(1, SAMPLE_LEAVES) } else { 1 };
         let sample: Vec<_> = stretches.iter().skip(step / 2).step_by(step).collect();
         let (classifier, mut counts) = (Classifier::new(self, step == 1), Counts::default());
+        if let Some(known) = self.new.and_then(|new| new.known_changes(old_top)).filter(|_| step == 1) {
+            let classify = |changes: &&[Change<'_>]| {
+                let mut batch = Batch::default();
+                changes.iter().for_each(|change| classifier.visit(*change, &mut batch));
+                batch
+            };
+            let changes: Vec<_> = known.changes().collect();
+            let mut add = |batch| {
+                counts.add(batch);
+                Ok::<_, ViewError>(())
+            };
+            in_order(&changes.chunks(RECORDS_AT_ONCE).collect::<Vec<_>>(), || classify, &mut add)?;
+            return Ok(Counts { step: 1, ..counts });
+        }
         let worker = || {
             let (mut reader, classifier) = (self.old.reader(), &classifier);
             move |stretches: &&[&KeyRange<'_>]| {

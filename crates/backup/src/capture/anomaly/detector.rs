@@ -29,7 +29,7 @@ use crate::snapshot::cache::SnapshotCache;
 use crate::snapshot::profile::{AppliedProfile, OmittedColumns};
 use crate::snapshot::spill::SpillArea;
 use crate::snapshot::tree_builder::Counters;
-use crate::snapshot::view::ViewError;
+use crate::snapshot::view::{KnownChanges, ViewError};
 
 /// What detection needs from outside the backup engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -66,6 +66,8 @@ pub(crate) struct Input<'a> {
     pub captured: BTreeMap<&'a str, Counters>,
     pub profile: Option<&'a AppliedProfile>,
     pub spool: &'a Arc<SpillArea>,
+    /// The changes that the capture has kept.
+    pub known: &'a [KnownChanges],
 }
 
 #[derive(Default)]
@@ -74,6 +76,8 @@ pub(crate) struct Detected {
     pub findings: Vec<Finding>,
     /// To be saved once the snapshot is committed.
     pub state: Option<DetectionState>,
+    /// Whether the snapshot is suspect, and none of the events behind that has parts.
+    pub is_unconnected: bool,
 }
 
 /// Compares a capture with its predecessor.
@@ -93,6 +97,7 @@ pub(crate) fn detect(input: &Input<'_>, state: Option<DetectionState>) -> Detect
     let restores: Vec<&RestoreWatch> = input.settings.restores.iter().filter(is_new).collect();
     state.restores.extend(restores.iter().map(|it| (it.id.clone(), BTreeSet::new())));
     let [old, new] = [input.old, Some(input.new)].map(|body| CachedSnapshot::new(input.cache?, input.ids, body?).ok());
+    let new = new.map(|it| it.with_known(input.known));
     let is_compared = old.is_some() && new.is_some() && restores.iter().all(|it| !it.marks.is_empty());
     let mut detector = Detector {
         input,
@@ -104,6 +109,7 @@ pub(crate) fn detect(input: &Input<'_>, state: Option<DetectionState>) -> Detect
         state,
         comparison: Comparison { is_compared, ..Comparison::default() },
         warnings: Vec::new(),
+        is_unconnected: false,
     };
     detector.check_classes();
     if let Some((old, new)) = old.as_ref().zip(new.as_ref()) {
@@ -154,6 +160,7 @@ struct Detector<'a> {
     finding: OpenFinding,
     comparison: Comparison,
     warnings: Vec<Finding>,
+    is_unconnected: bool,
 }
 
 impl Detector<'_> {
@@ -228,11 +235,12 @@ impl Detector<'_> {
             classes.get(name).is_some_and(|class| input.settings.thresholds.iter().any(|it| it.enables(class.schema())))
         };
         let (anomalies, evidence) = (&mut self.comparison.anomalies, &mut self.finding.evidence);
-        if let Err(error) =
-            revise(snapshots, input.profile.map(AppliedProfile::profile), anomalies, evidence, &is_explicit)
-        {
-            self.warnings
-                .push(Finding::warning("connected changes", format!("are not watched: in the agent's cache, {error}")));
+        match revise(snapshots, input.profile.map(AppliedProfile::profile), anomalies, evidence, &is_explicit) {
+            Ok(is_unconnected) => self.is_unconnected = is_unconnected,
+            Err(error) => {
+                let message = format!("are not watched: in the agent's cache, {error}");
+                self.warnings.push(Finding::warning("connected changes", message));
+            }
         }
     }
 
@@ -481,6 +489,11 @@ impl Detector<'_> {
         }
         self.state.backups += u64::from(self.comparison.is_compared);
         self.state.trim(self.input.now);
-        Detected { comparison: self.comparison, findings: self.warnings, state: Some(self.state) }
+        Detected {
+            comparison: self.comparison,
+            findings: self.warnings,
+            state: Some(self.state),
+            is_unconnected: self.is_unconnected,
+        }
     }
 }

@@ -13,6 +13,7 @@ use crate::snapshot::cache::recent::Recent;
 use crate::snapshot::profile::AppliedProfile;
 use crate::snapshot::spill::SpillArea;
 use crate::snapshot::tree_builder::Counters;
+use crate::snapshot::view::KnownChanges;
 
 /// The detection step of one backup.
 pub(super) struct DetectionStep<'a> {
@@ -24,6 +25,7 @@ pub(super) struct DetectionStep<'a> {
     /// Whether the cache also holds the checkpoint's snapshot.
     pub has_previous: bool,
     pub spool: &'a Arc<SpillArea>,
+    pub known: Vec<KnownChanges>,
 }
 
 impl DetectionStep<'_> {
@@ -44,9 +46,10 @@ impl DetectionStep<'_> {
             return Detected::default();
         }
         let previous = self.previous();
-        let Self { job, settings, checkpoint, cache, spool, .. } = self;
+        let Self { job, settings, checkpoint, cache, spool, known, .. } = self;
         let (old, cache, now) = (previous.as_ref(), cache.as_ref(), job.clock.wall());
-        let input = Input { settings, ids: job.ids, now, checkpoint, cache, old, new, captured, profile, spool };
+        let input =
+            Input { settings, ids: job.ids, now, checkpoint, cache, old, new, captured, profile, spool, known: &known };
         detect(&input, state_file(job).load())
     }
 }

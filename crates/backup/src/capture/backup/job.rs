@@ -217,7 +217,7 @@ pub fn backup(
     let (captured, native) = read_all(&capture_job, plan.shortcuts(), &mut shipment)?;
     let is_by_time = incremental.is_some_and(|view| view.is_used.into_inner());
     let Scanned { scan, findings, state } = plan.finish(cut.as_ref(), &captured, is_by_time);
-    let Captured { outcome: captured, unreadable, .. } = captured;
+    let Captured { outcome: captured, unreadable, known, .. } = captured;
     let finished = job.clock.wall();
     if cut.facts().is_spread {
         moment.extend();
@@ -238,8 +238,8 @@ pub fn backup(
     let cache_is_broken = captured.cache_is_broken || shipped.image_failed.is_some();
     let image = shipped.image.as_ref().filter(|_| !cache_is_broken);
     let cache = image.and_then(|update| advance.image().including(update, advance.index()).ok());
-    let step =
-        DetectionStep { job, settings: detection, checkpoint: ledger.as_ref(), cache, has_previous, spool: &spool };
+    let (settings, checkpoint) = (detection, ledger.as_ref());
+    let step = DetectionStep { job, settings, checkpoint, cache, has_previous, spool: &spool, known };
     let (packs, restarts_packs) = (shipped.packs, held.is_none());
     let what =
         Described { moment, finished, facts, classes, captured, profile, blobs, early, late, packs, restarts_packs };

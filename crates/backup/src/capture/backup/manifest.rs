@@ -188,7 +188,7 @@ fn add_comparison(
     let mut detected = detection.run(body, captured.collect(), what.profile.as_deref());
     detected.comparison.is_unconfirmed = !crate::snapshot::caveats::unconfirmed(body).is_empty();
     detected.comparison.login_expires = body.source_position.remove(login_expiry::POSITION_KEY);
-    let comparison = serde_json::to_string(&detected.comparison).map_err(BackupError::Json)?;
+    let comparison = detected.comparison.stored(detected.is_unconnected).map_err(BackupError::Json)?;
     body.source_position.insert(MANIFEST_KEY.to_owned(), comparison);
     body.findings.extend(detected.findings.iter().map(body_finding));
     Ok(detected)

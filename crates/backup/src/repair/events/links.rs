@@ -134,7 +134,8 @@ fn known(interval: &Interval, graph: &ReferenceGraph) -> Result<Vec<Link>, ViewE
     let mut by_values = HashMap::new();
     for child in interval.ids() {
         let name = interval[child].class.name();
-        for (row, held) in states(&interval[child]).filter(|_| graph.plan(name).is_some()) {
+        let has_references = graph.plan(name).is_some_and(|plan| !plan.references().is_empty());
+        for (row, held) in states(&interval[child]).filter(|_| has_references) {
             for reference in graph.references(name, row.as_bytes(), &[])? {
                 let parents: Vec<ChangeId> = match reference.target {
                     Target::Record(RecordName { class, key }) => Vec::from_iter(interval.find(&class, &key)),

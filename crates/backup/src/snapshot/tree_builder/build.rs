@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use crossbeam_channel::Receiver;
 use strongroom_core::blob::BlobError;
 use strongroom_core::codec::Malformed;
 use strongroom_core::digest::IdFunctions;
@@ -10,6 +11,7 @@ use strongroom_core::frame::ObjectKind;
 use strongroom_core::id::ObjectId;
 use strongroom_core::record::KeyError;
 use strongroom_core::tree::cutter::Cutter;
+use strongroom_core::tree::diff::Change;
 use strongroom_core::tree::leaf::{Leaf, LeafContext};
 use strongroom_core::tree::params::{Top, TreeParams};
 use strongroom_core::tree::reader::ReadError;
@@ -20,9 +22,10 @@ use super::large_values::Beside;
 use super::merge::{Differences, MergeError, MergeSink, MergedRecord, merge};
 use super::part::PartBuilder;
 use super::pending::{Arena, Pending};
-use super::previous_tree::{OldLeaf, OldNode, OldTree};
+use super::previous_tree::{OldLeaf, OldNode, OldParts, OldTree, ReadLeaf};
 use super::sorter::Merged;
 use crate::snapshot::cache::{IndexError, IndexTag, IndexedLeaves, SnapshotCache, SnapshotCacheError, TaggedWriter};
+use crate::snapshot::view::KnownChanges;
 
 /// Takes encoded objects on their way into frames.
 pub(super) type ObjectSink<'a> = dyn FnMut(ObjectId, ObjectKind, &[u8]) -> Result<(), BuildError> + 'a;
@@ -62,6 +65,8 @@ pub(super) struct Built {
     pub record_bytes: u64,
     /// The tag of its index file, if that could be written.
     pub index: Result<Option<IndexTag>, IndexError>,
+    /// Its changes, if they were wanted and fit.
+    pub known: Option<KnownChanges>,
 }
 
 /// Everything that the building of one class needs.
@@ -75,28 +80,46 @@ pub(super) struct ClassBuild<'a> {
     pub index: TaggedWriter<'a>,
     pub sink: &'a mut ObjectSink<'a>,
     pub is_stopped: &'a dyn Fn() -> bool,
+    /// Old leaves that another thread has read.
+    pub read_ahead: Option<Receiver<ReadLeaf>>,
+    /// The memory in which its changes may be kept; 0 if they are not wanted.
+    pub known_bytes_max: usize,
 }
 
 impl ClassBuild<'_> {
     /// Merges, cuts, stores, and gives the top.
     pub(super) fn run(mut self, old: Option<(&OldTree, IndexedLeaves)>, new: Merged) -> Result<Built, BuildError> {
+        let (old_top, old_parts) =
+            (old.as_ref().map(|(tree, _)| tree.index.top), OldParts::new(self.image, &self.context));
         let mut leaves = LeafCutter {
             ids: &self.context.ids,
             mode: self.mode,
             beside: self.beside,
             is_stopped: self.is_stopped,
-            builder: PartBuilder::new(&self.context, self.mode, self.image, self.old_nodes, &mut self.index, self.sink),
+            builder: PartBuilder::new(
+                &self.context,
+                self.mode,
+                old_parts.with_read_ahead(self.read_ahead),
+                self.old_nodes,
+                &mut self.index,
+                self.sink,
+            ),
             scaffold: NodeBuilder::new(&self.context.ids, self.params),
             cutter: Cutter::new(self.params.leaf_records_target),
             arena: Arena::default(),
+            known: (self.known_bytes_max > 0).then(KnownChanges::default),
+            known_bytes_max: self.known_bytes_max,
         };
         let differences = merge(old, new, self.context.key_plan.is_none(), &mut leaves)?;
-        let LeafCutter { mut builder, mut scaffold, cutter, arena, .. } = leaves;
+        let LeafCutter { mut builder, mut scaffold, cutter, arena, mut known, .. } = leaves;
         if let Some(items) = cutter.finish() {
             builder.leaf(&items, &arena, &mut scaffold)?;
         }
         let top = scaffold.finish(&mut |id, node| builder.node(id, &node))?;
-        Ok(Built { top, differences, record_bytes: builder.record_bytes, index: self.index.finish() })
+        if let Some(known) = &mut known {
+            known.tops = [old_top, top];
+        }
+        Ok(Built { top, differences, record_bytes: builder.record_bytes, index: self.index.finish(), known })
     }
 }
 
@@ -110,6 +133,8 @@ struct LeafCutter<'a, 'b> {
     scaffold: NodeBuilder<'b>,
     cutter: Cutter<Pending>,
     arena: Arena,
+    known: Option<KnownChanges>,
+    known_bytes_max: usize,
 }
 
 impl LeafCutter<'_, '_> {
@@ -129,7 +154,13 @@ impl MergeSink for LeafCutter<'_, '_> {
     type Error = BuildError;
 
     fn load(&self, leaf: &OldLeaf) -> Result<Arc<Leaf>, BuildError> {
+        self.builder.old_parts.advance_to(leaf.position);
         self.builder.image_leaf(leaf.entry.id()?)
+    }
+
+    fn change(&mut self, change: Change<'_>) {
+        self.known.iter_mut().for_each(|known| known.push(change));
+        self.known.take_if(|known| known.bytes() > self.known_bytes_max);
     }
 
     fn leaf(&mut self, leaf: &Rc<OldLeaf>) -> Result<(), BuildError> {

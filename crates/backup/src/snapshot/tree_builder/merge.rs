@@ -10,6 +10,7 @@ use strongroom_connector::changes::RowVersion;
 use strongroom_core::codec::Malformed;
 use strongroom_core::id::RecordDigest;
 use strongroom_core::record::keyless_key;
+use strongroom_core::tree::diff::Change;
 use strongroom_core::tree::leaf::Leaf;
 
 use super::previous_tree::{OldLeaf, OldTree};
@@ -76,6 +77,8 @@ pub(super) trait MergeSink {
     /// Takes all records of an old leaf.
     fn leaf(&mut self, leaf: &Rc<OldLeaf>) -> Result<(), Self::Error>;
     fn record(&mut self, record: &MergedRecord<'_>) -> Result<(), Self::Error>;
+    /// Sees each record that differs from the old tree.
+    fn change(&mut self, change: Change<'_>);
 }
 
 /// What a merge found.
@@ -159,6 +162,7 @@ impl<S: MergeSink> Merger<'_, S> {
                 if row.digest != digest {
                     self.found.has_unversioned_change |= row.version.is_some() && row.version == record.version;
                     (record.origin, record.row) = (Origin::Changed(Rc::clone(leaf), at), Some(row));
+                    self.sink.change(Change::Changed(content.record(at as usize), row.record));
                 }
                 self.emit(MergedRecord { digest: row.digest, version: row.version, ..record })?;
                 new.advance().map_err(MergeError::from)?;
@@ -166,6 +170,7 @@ impl<S: MergeSink> Merger<'_, S> {
                 self.emit(record)?;
             } else {
                 self.found.tally.removed += 1;
+                self.sink.change(Change::Removed(content.record(at as usize)));
             }
         }
         Ok(())
@@ -179,6 +184,7 @@ impl<S: MergeSink> Merger<'_, S> {
                 return Ok(order.is_eq());
             }
             self.note(&row)?;
+            self.sink.change(Change::Added(row.record));
             let Row { key, digest, version, .. } = row;
             self.emit(MergedRecord { key, digest, version, origin: Origin::Added, row: Some(row) })?;
             new.advance().map_err(MergeError::from)?;

@@ -27,7 +27,7 @@ use super::merge::{MergeError, MergedRecord, Origin};
 use super::pending::{Arena, Pending, nearest, unchanged};
 use super::previous_tree::{OldLeaf, OldNode, OldParts};
 use super::sorter::Large;
-use crate::snapshot::cache::{IndexedLeaf, NodeEntry, SnapshotCache, TaggedWriter, Token};
+use crate::snapshot::cache::{IndexedLeaf, NodeEntry, TaggedWriter, Token};
 
 /// Blobs of this run that are remembered so as not to be stored twice.
 const BLOBS_REMEMBERED: usize = 1 << 16;
@@ -36,7 +36,7 @@ const BLOBS_REMEMBERED: usize = 1 << 16;
 pub(super) struct PartBuilder<'a, 'b> {
     context: &'b LeafContext,
     mode: Mode,
-    old_parts: OldParts<'b>,
+    pub(super) old_parts: OldParts<'b>,
     old_nodes: BTreeMap<(u8, Vec<u8>), Lineage>,
     index: &'b mut TaggedWriter<'a>,
     sink: &'b mut ObjectSink<'a>,
@@ -61,7 +61,7 @@ impl<'a, 'b> PartBuilder<'a, 'b> {
     pub(super) fn new(
         context: &'b LeafContext,
         mode: Mode,
-        image: Option<&'b SnapshotCache>,
+        old_parts: OldParts<'b>,
         old_nodes: Vec<OldNode>,
         index: &'b mut TaggedWriter<'a>,
         sink: &'b mut ObjectSink<'a>,
@@ -69,7 +69,7 @@ impl<'a, 'b> PartBuilder<'a, 'b> {
         Self {
             context,
             mode,
-            old_parts: OldParts::new(image, context),
+            old_parts,
             old_nodes: old_nodes.into_iter().map(|(level, key, node)| ((level, key), node.lineage)).collect(),
             index,
             sink,

@@ -18,6 +18,7 @@ use super::output::{NullOutput, Output};
 use super::shared::Shared;
 use super::shortcut::Shortcuts;
 use super::worker::read_lane;
+use crate::snapshot::view::KnownChanges;
 
 /// Compressed and plain frames that wait between stages.
 const FRAMES_WAITING: usize = 16;
@@ -51,6 +52,8 @@ pub(crate) struct Captured {
     pub unreadable: Unreadable,
     /// By position in the view.
     pub scans: BTreeMap<usize, ClassScan>,
+    /// The changes of the classes that have many.
+    pub known: Vec<KnownChanges>,
 }
 
 /// Runs a capture to its end. When storing, a class that the source reports as unreadable has no outcome.
@@ -91,9 +94,9 @@ fn run_once(
     output: &mut dyn Output,
     todo: &[usize],
     shortcuts: Option<&Shortcuts>,
-    Captured { outcome, unreadable, scans }: &mut Captured,
+    captured: &mut Captured,
 ) -> Result<Vec<usize>, CaptureError> {
-    outcome.classes.resize(job.cut.classes().len(), None);
+    captured.outcome.classes.resize(job.cut.classes().len(), None);
     if todo.is_empty() {
         return Ok(Vec::new());
     }
@@ -117,9 +120,9 @@ fn run_once(
         }
         drop((plain, packed_to));
         let shared = &shared;
-        let (outcome, again) = (&mut *outcome, &mut again);
+        let (captured, again) = (&mut *captured, &mut again);
         scope.spawn(move || {
-            shared.guard(|| build_classes(shared, &done, plain_to, outcome, scans, again));
+            shared.guard(|| build_classes(shared, &done, plain_to, captured, again));
             drop(ended_to);
         });
         let written = write_frames(&packed, output, &|| shared.is_stopped());
@@ -127,7 +130,10 @@ fn run_once(
         drop(packed);
         shared.guard(|| written);
     });
-    unreadable.0.extend(shared.states.iter().enumerate().filter_map(|(at, it)| Some((at, it.failure.get()?.clone()))));
+    captured
+        .unreadable
+        .0
+        .extend(shared.states.iter().enumerate().filter_map(|(at, it)| Some((at, it.failure.get()?.clone()))));
     shared.into_error().map_or(Ok(again), Err)
 }
 

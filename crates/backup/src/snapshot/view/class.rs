@@ -16,7 +16,7 @@ use strongroom_core::tree::params::{PartId, Top, TreeParams, class_root};
 use strongroom_core::tree::reader::TreeReader;
 
 use super::parallel::in_order;
-use super::{ObjectStore, ViewError};
+use super::{KnownChanges, ObjectStore, ViewError};
 
 /// Leaves that one thread scans at a time. Neighbouring leaves share compressed frames, so short runs repeat work.
 const SCAN_LEAVES: usize = 128;
@@ -27,6 +27,7 @@ pub struct ClassView<'a, S> {
     ids: &'a IdFunctions,
     entry: &'a ClassEntry,
     schema: &'a ClassSchema,
+    known: &'a [KnownChanges],
 }
 
 /// A record that was asked for by its key.
@@ -47,8 +48,9 @@ where
         ids: &'a IdFunctions,
         entry: &'a ClassEntry,
         schema: &'a ClassSchema,
+        known: &'a [KnownChanges],
     ) -> Self {
-        Self { store, ids, entry, schema }
+        Self { store, ids, entry, schema, known }
     }
 
     /// What the source calls it.
@@ -119,6 +121,12 @@ where
             Ok(()) => Ok(Ok(())),
             Err(failure) => failure.map(Err),
         }
+    }
+
+    /// The changes since an earlier tree, if they are at hand.
+    pub(crate) fn known_changes(&self, earlier: Option<Top>) -> Option<&'a KnownChanges> {
+        let tops = [earlier, self.top().ok()?];
+        self.known.iter().find(|it| it.tops == tops)
     }
 
     /// The leaves in key order.

@@ -185,6 +185,16 @@ where
         }
         let old_top = old.map(ClassView::top).transpose()?.flatten();
         let new_top = new.map(ClassView::top).transpose()?.flatten();
+        if let Some(known) = new.and_then(|new| new.known_changes(old_top)) {
+            let mut counted = Changes::default();
+            for (kind, before, after) in known.changes().map(|change| counted.count(change)) {
+                if let Some(visit) = &mut visit {
+                    visit(name, kind, before, after);
+                }
+            }
+            let Changes { added, removed, changed, .. } = counted;
+            return Ok(ClassDifference { class: name.to_owned(), added, removed, changed, schema_changed });
+        }
         // Key and id functions are the same on both sides, so one reader does for both; an empty side is never read.
         // Trees with different parameters share few leaves, which makes the comparison slower but no less exact.
         let keyed_as = old.filter(|_| old_top.is_some()).unwrap_or(any);
@@ -244,6 +254,17 @@ struct Changes {
 }
 
 impl Changes {
+    /// Counts a change, and returns its kind with the record before and after it.
+    const fn count<'r>(&mut self, change: Change<'r>) -> (RecordChange, Option<&'r [u8]>, Option<&'r [u8]>) {
+        let (count, sides) = match change {
+            Change::Added(after) => (&mut self.added, (RecordChange::Added, None, Some(after))),
+            Change::Removed(before) => (&mut self.removed, (RecordChange::Removed, Some(before), None)),
+            Change::Changed(before, after) => (&mut self.changed, (RecordChange::Changed, Some(before), Some(after))),
+        };
+        *count += 1;
+        sides
+    }
+
     fn of<S: PartSource>(
         reader: &mut TreeReader<'_, S>,
         stretch: &KeyRange<'_>,
@@ -251,16 +272,7 @@ impl Changes {
     ) -> Result<Self, ReadError<S::Error>> {
         let mut all = Self::default();
         diff_stretch(reader, stretch, &mut |change| {
-            let (kind, before, after) = match change {
-                Change::Added(after) => (RecordChange::Added, None, Some(after)),
-                Change::Removed(before) => (RecordChange::Removed, Some(before), None),
-                Change::Changed(before, after) => (RecordChange::Changed, Some(before), Some(after)),
-            };
-            *match kind {
-                RecordChange::Added => &mut all.added,
-                RecordChange::Removed => &mut all.removed,
-                RecordChange::Changed => &mut all.changed,
-            } += 1;
+            let (kind, before, after) = all.count(change);
             if keep {
                 all.records.push((kind, before.map(<[u8]>::to_vec), after.map(<[u8]>::to_vec)));
             }

@@ -70,8 +70,8 @@ impl SuspectChange {
         let target = || write_login::target_words(client, &source);
         let command = || format!("strongroom revert {} --suspect --to {}", text::short(snapshot), target());
         let is_small = comparison.added + comparison.changed + comparison.removed <= NAMED_CHANGES_MAX;
-        let events =
-            comparison.previous.filter(|_| has_changes && is_small).and_then(|it| titles(reader, [it, snapshot]).ok());
+        let has_titles = has_changes && is_small && !Comparison::is_unconnected(&body);
+        let events = comparison.previous.filter(|_| has_titles).and_then(|it| titles(reader, [it, snapshot]).ok());
         let can_revert = body.engine != FILES_ENGINE && !is_masked(&body);
         let upload = UploadRoute::of(client, &body.engine);
         let journal = body.journal().filter(|it| it.until.is_some() && !matches!(it.check, JournalCheck::Failed(_)));

@@ -90,6 +90,19 @@ pub(super) struct Checklist<'d> {
 }
 
 impl Checklist<'_> {
+    /// Loads the memory that checking these digests off will need. The table is far larger than the processor's cache, and
+    /// independent loads overlap, whereas each check would wait for its own.
+    pub(super) fn prefetch(&self, digests: impl Iterator<Item = RecordDigest> + Clone) {
+        let Digests { entries, buckets } = self.digests;
+        let start = |digest| buckets.get(bucket_of(prefix(digest), buckets.len())).copied().unwrap_or_default();
+        std::hint::black_box(digests.clone().map(start).sum::<usize>());
+        let load = |at: usize| {
+            let [first, middle] = [at, at + BUCKET_ENTRIES / 2].map(|it| entries.get(it).copied().unwrap_or_default());
+            first ^ middle ^ u128::from(self.seen.get(at).map_or(0, |seen| seen.load(Ordering::Relaxed)))
+        };
+        std::hint::black_box(digests.map(start).map(load).fold(0, |all, it| all ^ it));
+    }
+
     /// Checks a row off. Returns false if the snapshot has no such record, or no further copy of it.
     pub(super) fn check_off(&self, digest: RecordDigest) -> bool {
         let prefix = prefix(digest);

@@ -6,15 +6,24 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use strongroom_connector::row::Row;
 use strongroom_connector::source::{ConsistentView, RowWriter, SourceError};
 use strongroom_core::digest::IdFunctions;
+use strongroom_core::id::RecordDigest;
 use strongroom_core::record::{ClassSchema, ColumnId, Encoded};
+use strongroom_core::tree::leaf::Packed;
 
 use super::digests::Checklist;
 use crate::repair::partial::session::{RECORDS_MAX, ROW_BYTES_MAX, advance};
 use crate::snapshot::profile::omitted::without;
 use crate::snapshot::progress::Progress;
 
-/// Rows between updates of the progress, and checks for cancellation.
-const PROGRESS_ROWS: usize = 1024;
+/// Rows that are checked off together.
+const WAITING_ROWS: usize = 128;
+
+/// Rows without large values that wait to be checked off.
+#[derive(Default)]
+struct Waiting {
+    digests: Vec<RecordDigest>,
+    records: Packed,
+}
 
 /// A class of the snapshot that is being compared with the target.
 pub(super) struct ClassCheck<'a> {
@@ -47,6 +56,12 @@ impl Budget {
     pub(super) fn admit(&self, bytes: usize) -> bool {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         !self.is_exceeded()
+    }
+
+    /// The same for a row that only the target has.
+    fn admit_surplus(&self, bytes: usize) -> bool {
+        self.surplus_rows.fetch_add(1, Ordering::Relaxed);
+        self.admit(bytes)
     }
 
     pub(super) fn is_exceeded(&self) -> bool {
@@ -117,20 +132,38 @@ impl Scan<'_> {
         let Some((check, class)) = self.checks.get(task.check).zip(self.view.classes().get(task.class)) else {
             return Ok(Vec::new());
         };
-        let (mut surplus, mut unreported) = (Vec::new(), 0);
+        let (mut surplus, mut waiting) = (Vec::new(), Waiting::default());
         let mut consume = |row: &Encoded<'_>| {
-            if !check.check_off(row, self.ids)? {
-                self.budget.surplus_rows.fetch_add(1, Ordering::Relaxed);
-                if self.budget.admit(row.record.len() + row.large_bytes.len()) {
-                    surplus.push(Row::of_encoded(row).map_err(|error| SourceError::Key(error.into()))?);
-                }
+            if row.large.is_empty() && check.omitted.is_empty() {
+                waiting.digests.push(row.digest);
+                waiting.records.push(row.record);
+                let is_full = waiting.digests.len() == WAITING_ROWS;
+                return if is_full { self.check_waiting(check, &mut waiting, &mut surplus) } else { Ok(()) };
             }
-            unreported += 1;
-            if unreported < PROGRESS_ROWS { Ok(()) } else { advance(self.progress, std::mem::take(&mut unreported)) }
+            if !check.check_off(row, self.ids)? && self.budget.admit_surplus(row.record.len() + row.large_bytes.len()) {
+                surplus.push(Row::of_encoded(row).map_err(|error| SourceError::Key(error.into()))?);
+            }
+            advance(self.progress, 1)
         };
         let mut writer = RowWriter::new(self.ids.clone(), &class.schema, &mut consume);
         self.view.read(lane, task.class, task.part, &mut writer)?;
-        advance(self.progress, unreported)?;
+        self.check_waiting(check, &mut waiting, &mut surplus)?;
         Ok(surplus)
+    }
+
+    fn check_waiting(
+        &self,
+        check: &ClassCheck<'_>,
+        waiting: &mut Waiting,
+        surplus: &mut Vec<Row>,
+    ) -> Result<(), SourceError> {
+        check.checklist.prefetch(waiting.digests.iter().copied());
+        for (digest, record) in waiting.digests.iter().zip(waiting.records.iter()) {
+            if !check.checklist.check_off(*digest) && self.budget.admit_surplus(record.len()) {
+                surplus.push(Row::from_bytes(record).map_err(|error| SourceError::Key(error.into()))?);
+            }
+        }
+        waiting.records.clear();
+        advance(self.progress, waiting.digests.drain(..).count())
     }
 }
