@@ -143,6 +143,32 @@ fn postgres_shows_every_row_to_a_login_that_only_reads() {
 }
 
 #[test]
+fn a_scan_that_names_its_columns_answers_as_the_source_does() {
+    let Some(cluster) = clusters("a_scan_that_names_its_columns").into_iter().next() else { return };
+    cluster.psql("postgres", "CREATE DATABASE scanned");
+    let script = "CREATE DOMAIN required AS text NOT NULL;
+        CREATE TABLE ci (id int PRIMARY KEY, name text NOT NULL UNIQUE, status text, attributes jsonb NOT NULL,
+            note text, size int CHECK (size IS NOT NULL), twice int GENERATED ALWAYS AS (size * 2) STORED);
+        CREATE INDEX ON ci (status); CREATE INDEX ON ci USING gin (attributes);
+        INSERT INTO ci SELECT n, 'n' || n, 's' || n % 2, jsonb_build_object('a', n), 'x' || n, n FROM generate_series(1, 9) n;
+        CREATE TABLE site (id int PRIMARY KEY, city required); INSERT INTO site VALUES (1, 'Bonn')";
+    cluster.psql("scanned", script);
+    let place = Live::of(&cluster, "scanned".to_owned()).place;
+    for sql in [
+        "SELECT count(*) FROM ci WHERE status = 's1'",
+        "SELECT sum(twice) FROM ci",
+        "SELECT max(NOTE || (attributes->>'a')) FROM ci",
+        "SELECT t FROM ci t WHERE id = 3",
+        "SELECT to_json(ci) FROM ci WHERE id = 3",
+        "SELECT count(*) FROM site",
+    ] {
+        let ran = query(&place, &[sql]).done();
+        assert!(!ran.err.contains("warning"), "{ran:?}");
+        assert_eq!(rows(&place, sql), json!([[[cluster.query("scanned", sql).trim()]]]), "{sql}");
+    }
+}
+
+#[test]
 fn mariadb_shows_every_row_to_a_login_that_only_reads() {
     let Some(installation) = installations("mariadb_shows_every_row").into_iter().find(Installation::is_mariadb) else {
         return;

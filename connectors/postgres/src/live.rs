@@ -215,6 +215,11 @@ impl LiveSession for PostgresSession {
         if lock.is_empty() || has_every_key { Ok(rows) } else { self.collect(class, &sql, ids) }
     }
 
+    /// Rows are decoded while the server sends further ones, so a long statement keeps both sides busy.
+    fn keys_at_once(&self) -> Option<usize> {
+        Some(4_096)
+    }
+
     fn scan(&mut self, class: &LiveClass, ids: &IdFunctions, take: &mut RowConsumer<'_>) -> Result<(), SourceError> {
         let columns = statement::column_list(&class.schema);
         let table = table_of(&class.schema.name);

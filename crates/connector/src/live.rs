@@ -514,6 +514,12 @@ pub trait LiveSession {
         CommitReport::default()
     }
 
+    /// How many keys of one column a lookup should have, if the engine gains from more than the usual number.
+    #[doc(hidden)]
+    fn keys_at_once(&self) -> Option<usize> {
+        None
+    }
+
     /// Whether a commit takes effect entirely or not at all.
     fn is_atomic(&self) -> bool {
         true

@@ -63,7 +63,8 @@ impl Row {
     }
 
     fn cells(&self) -> impl Iterator<Item = Cell<'_>> {
-        Cells::new(&self.0).filter_map(Result::ok)
+        let mut cells = Cells::new(&self.0);
+        std::iter::from_fn(move || cells.next_cell().ok().flatten())
     }
 
     /// The value of a column; nothing for NULL.
@@ -85,13 +86,16 @@ impl Row {
     /// The row without all columns but these.
     #[must_use]
     pub fn only(&self, is_kept: impl Fn(ColumnId) -> bool) -> Self {
+        if self.cells().all(|cell| is_kept(cell.column)) {
+            return self.clone();
+        }
         let mut out = Vec::with_capacity(self.0.len());
         let mut previous = ColumnId(0);
         for cell in self.cells().filter(|cell| is_kept(cell.column)) {
             put_cell(&mut out, previous, cell);
             previous = cell.column;
         }
-        if out.len() == self.0.len() { self.clone() } else { Self(out.into()) }
+        Self(out.into())
     }
 
     /// The columns, among some, in which two rows differ.
@@ -99,15 +103,21 @@ impl Row {
         if self == other {
             return Vec::new();
         }
-        let [own, others] = [self, other].map(|row| row.cells().collect::<Vec<_>>());
-        let differs = |column: &ColumnId| {
-            let [one, other] = [&own, &others].map(|cells| {
-                let cell = cells.get(cells.binary_search_by_key(column, |cell| cell.column).ok()?)?;
-                Some((cell.kind, cell.bytes))
-            });
-            one != other
-        };
-        among.iter().copied().filter(differs).collect()
+        let (mut own, mut others, mut changed) = (Cells::new(&self.0), Cells::new(&other.0), Vec::new());
+        let (mut one, mut another) = (own.next_cell().ok().flatten(), others.next_cell().ok().flatten());
+        while let Some(column) = one.iter().chain(&another).map(|cell| cell.column).min() {
+            let [left, right] = [one, another].map(|it| it.filter(|cell| cell.column == column));
+            if left.map(|cell| (cell.kind, cell.bytes)) != right.map(|cell| (cell.kind, cell.bytes)) {
+                changed.push(column);
+            }
+            if left.is_some() {
+                one = own.next_cell().ok().flatten();
+            }
+            if right.is_some() {
+                another = others.next_cell().ok().flatten();
+            }
+        }
+        among.iter().copied().filter(|column| changed.binary_search(column).is_ok()).collect()
     }
 
     /// The encoded key of the row in its class.

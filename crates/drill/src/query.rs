@@ -2,6 +2,7 @@
 
 mod needs;
 mod on_demand;
+mod single_scan;
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -9,6 +10,7 @@ use std::path::Path;
 #[doc(hidden)]
 pub use on_demand::OnDemandSandbox;
 use serde::Serialize;
+use strongroom_backup::snapshot::restore::Sketch;
 use strongroom_connector::Connector;
 use strongroom_connector::sandbox::query::QuerySession;
 pub use strongroom_connector::sandbox::query::ResultSet;
@@ -86,6 +88,13 @@ pub struct QuerySandbox {
     _scratch: Scratch,
 }
 
+/// How much of a snapshot is loaded.
+enum Extent {
+    All,
+    /// Some classes read as empty, or one lacks columns.
+    Part(Option<Sketch>),
+}
+
 fn sandboxes<'c>(client: &'c Client, selected: &SelectedSnapshot) -> Result<&'c dyn Sandboxes, Failure> {
     let engine = &selected.snapshot.body.engine;
     let connector = client.connectors.for_engine(engine).filter(|it| it.sql_writer().is_some());
@@ -120,16 +129,16 @@ impl QuerySandbox {
     /// Records the export, starts a sandbox, and restores the whole snapshot.
     pub fn open(client: &Client, selected: SelectedSnapshot, request: QueryRequest<'_>) -> Result<Self, Failure> {
         admit(client, &selected, request)?;
-        Self::start(client, selected, request, false)?.0.ok_or_else(|| Failure::new(Code::Internal, NO_SANDBOX))
+        Self::start(client, selected, request, Extent::All)?.0.ok_or_else(|| Failure::new(Code::Internal, NO_SANDBOX))
     }
 
-    /// Starts a sandbox and restores into it. With `is_partial`, some classes read as empty; then there is no sandbox if
-    /// the others can't be loaded without them.
+    /// Starts a sandbox and restores into it. There is no sandbox if a part of the snapshot can't be loaded without the
+    /// rest.
     fn start(
         client: &Client,
         selected: SelectedSnapshot,
         request: QueryRequest<'_>,
-        is_partial: bool,
+        extent: Extent,
     ) -> Result<(Option<Self>, SelectedSnapshot), Failure> {
         let (sandboxes, metadata) = (sandboxes(client, &selected)?, crate::sandbox::metadata(&selected)?);
         let token = hex::encode(random_array::<4>(client.entropy.as_ref()).attempt(|| NO_SANDBOX)?);
@@ -140,7 +149,7 @@ impl QuerySandbox {
         let url = sandboxes.start_volatile(&server, &mut scratch).attempt(|| NO_SANDBOX)?;
         let (snapshot, is_complete) = (selected.head().snapshot, selected.head().complete);
         let point = RecoveryPoint::of(&selected.snapshot);
-        let (is_loaded, selected) = load(client, selected, &url, request.masking, is_partial)?;
+        let (is_loaded, selected) = load(client, selected, &url, request.masking, extent)?;
         let session = is_loaded.then(|| sandboxes.read_only_session(&url)).transpose();
         let session = session.attempt(|| "can't log in to the sandbox")?;
         Ok((session.map(|session| Self { snapshot, point, is_complete, session, _scratch: scratch }), selected))
@@ -168,8 +177,13 @@ fn load(
     selected: SelectedSnapshot,
     url: &str,
     masking: Option<Masking<'_>>,
-    is_partial: bool,
+    extent: Extent,
 ) -> Result<(bool, SelectedSnapshot), Failure> {
+    let (is_partial, sketch) = match extent {
+        Extent::All => (false, None),
+        Extent::Part(sketch) => (true, sketch),
+    };
+    let lacks_indexes = sketch.is_some();
     let to = Destination {
         url,
         password_file: None,
@@ -182,7 +196,7 @@ fn load(
     let request = FullRequest { to, replace: false, loaders: None, options, masking, ignores_app_version: true };
     let prepared = FullRestore::prepare(client, selected, request)?;
     let planned = prepared.plan().findings.clone();
-    let (outcome, selected) = prepared.rehearse()?;
+    let (outcome, selected) = prepared.rehearse_for_query(sketch)?;
     let is_loaded = outcome.published && outcome.verdict.has_all_rows();
     if is_partial && !(is_loaded && outcome.verdict.not_loaded.is_empty()) {
         return Ok((false, selected));
@@ -195,6 +209,7 @@ fn load(
         }
     }
     let mut differences = outcome.verdict.differences;
+    differences.retain(|it| !(lacks_indexes && it.object.starts_with("index ")));
     differences.retain(|it| {
         is_shown(&it.object, &[&it.reason, &it.expected].map(|it| it.as_deref().unwrap_or_default()).join(" "))
     });

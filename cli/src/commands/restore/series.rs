@@ -76,7 +76,8 @@ impl<'a> Transactions<'a> {
         let is_new = is_preview || !self.has_previews.get();
         if is_new && number == 1 {
             self.app.output.note(format!(
-                "This takes {count} transactions. The application sees each one as it commits; one undo takes back all."
+                "This takes {count} transactions. The application sees each one as it commits; one undo takes back all. \
+                 A related record may be in several plans, and is written once."
             ));
         }
         if !self.is_csv {

@@ -247,11 +247,11 @@ fn a_revert_above_the_limit_takes_several_transactions_and_one_undo() {
     it.edit("UPDATE ci SET owner = 'dee' WHERE id = 77");
     let damaged = || it.query("SELECT count(*) || '' FROM ci WHERE owner = 'nobody'");
     let asked = it.0.run(&["revert", "app@latest", "--to", "app"]);
-    assert!(asked.out.contains("Transaction 4 of 4") && asked.err.contains("--yes"), "{asked:?}");
+    assert!(asked.out.contains("Transaction 5 of 5") && asked.err.contains("--yes"), "{asked:?}");
     assert_eq!(damaged(), "8999");
 
     let ran = it.run("revert app@latest").ended_with(3);
-    assert!(ran.out.contains("Wrote 8,999 records in 4 transactions") && ran.err.contains("ci:77"), "{ran:?}");
+    assert!(ran.out.contains("Wrote 8,999 records in 5 transactions") && ran.err.contains("ci:77"), "{ran:?}");
     assert_eq!(damaged(), "0");
     let undo_all = |ran: &Ran| {
         let id = ran.out.split_once("all: strongroom restore --undo ").unwrap().1.split(' ').next().unwrap();

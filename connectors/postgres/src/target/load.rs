@@ -106,11 +106,10 @@ impl Load for PostgresLoad {
         Ok(loaded)
     }
 
-    /// One connection freezes the rows as it loads them, and without replicas it writes no WAL. That is usually faster.
+    /// One connection freezes the rows as it loads them, which makes the later steps faster.
     fn shares(&self, class: &ClassSchema, is_dominant: bool) -> bool {
         let is_own = self.tables.get(&class.name).is_some_and(|table| table.origin == Origin::Created);
-        let writes_wal = || locked(&self.main).texts("SHOW wal_level").is_ok_and(|level| level != ["minimal"]);
-        is_dominant && is_own && self.builds_early(&class.name) && self.lanes.len() > 1 && writes_wal()
+        is_dominant && is_own && self.builds_early(&class.name) && self.lanes.len() > 1
     }
 
     fn load_share(&self, lane: usize, class: &ClassSchema, feed: &mut RecordFeed<'_>) -> Result<bool, SourceError> {

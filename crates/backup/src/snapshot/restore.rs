@@ -16,10 +16,15 @@ mod execute;
 mod in_place;
 mod loading;
 mod sequences;
+mod sketch;
 mod verification;
 
 pub use claim::claim;
+#[doc(hidden)]
+pub use execute::restore_with;
 pub use execute::{
     RestoreError, RestoreJob, RestoreOutcome, overwrites, plan, plan_deletions, readiness_problems, restore,
 };
+#[doc(hidden)]
+pub use sketch::Sketch;
 pub use verification::{ClassVerification, Verification, VerificationJob, verdict};

@@ -50,12 +50,12 @@ const SERVER_NAMES: [&str; 14] = [
 ];
 
 /// PostgreSQL cuts longer names down to at least this many bytes, so SQL may spell such a name with any ending.
-const CUT_NAME_BYTES_MIN: usize = 60;
+pub(super) const CUT_NAME_BYTES_MIN: usize = 60;
 
 type Words = BTreeSet<String>;
 
 /// The words of a text in lower case, so that neither quotes nor case matter.
-fn words(text: &str) -> impl Iterator<Item = String> {
+pub(super) fn words(text: &str) -> impl Iterator<Item = String> {
     text.split(|it: char| !it.is_alphanumeric() && it != '_').filter(|it| !it.is_empty()).map(str::to_lowercase)
 }
 
@@ -130,6 +130,11 @@ impl Catalog {
             name.is_subset(&named) || is_shadow || self.objects.iter().all(|it| it.name != name)
         };
         self.classes.iter().filter(is_needed).cloned().collect()
+    }
+
+    /// Whether some statements read only what they and their views name.
+    pub(super) fn is_transparent(&self, sql: &str) -> bool {
+        self.names_behind(sql).is_some()
     }
 
     /// The words of the SQL and of all definitions that it leads to; `None` if it may read anything.

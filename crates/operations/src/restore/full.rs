@@ -8,7 +8,9 @@ use strongroom_backup::capture::backup::safety_snapshot::SavedFor;
 use strongroom_backup::snapshot::masking::{MaskCheck, is_masked};
 use strongroom_backup::snapshot::profile::Recovery;
 use strongroom_backup::snapshot::progress::Progress;
-use strongroom_backup::snapshot::restore::{RestoreJob, RestoreOutcome, overwrites, plan, readiness_problems, restore};
+use strongroom_backup::snapshot::restore::{
+    RestoreJob, RestoreOutcome, Sketch, overwrites, plan, readiness_problems, restore_with,
+};
 use strongroom_connector::journal::Journals;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_connector::target::{OnDifference, RestoreOptions};
@@ -111,6 +113,7 @@ pub struct FullRestore<'a> {
     crossing: Option<Crossing>,
     masker: Option<MaskCheck>,
     takes_safety_copy: bool,
+    sketch: Option<Sketch>,
     spool: ScratchSpace,
     selected: SelectedSnapshot,
 }
@@ -172,6 +175,7 @@ impl<'a> FullRestore<'a> {
             crossing,
             masker,
             takes_safety_copy: false,
+            sketch: None,
             spool: selected.reader.spool(client)?,
             selected,
         };
@@ -276,6 +280,11 @@ impl<'a> FullRestore<'a> {
     /// What the restore would do.
     pub const fn plan(&self) -> &FullPlan {
         &self.plan
+    }
+
+    /// Whether the target's contents are saved on this host, because the target does not keep them.
+    pub(crate) const fn takes_safety_copy(&self) -> bool {
+        self.takes_safety_copy
     }
 
     /// What would keep the application from working after the restore.
@@ -393,6 +402,12 @@ impl<'a> FullRestore<'a> {
         Ok((self.with_intact_copy(|it| it.load(Operation::Query))?, self.selected))
     }
 
+    /// The same for a query, which may need only a sketch.
+    #[doc(hidden)]
+    pub fn rehearse_for_query(self, sketch: Option<Sketch>) -> Result<(RestoreOutcome, SelectedSnapshot), Failure> {
+        Self { sketch, ..self }.rehearse()
+    }
+
     fn admit(&mut self) -> Result<(), Failure> {
         if let Some(obstacle) = self.obstacle.take() {
             return Err(obstacle);
@@ -422,7 +437,7 @@ impl<'a> FullRestore<'a> {
         }
         let saved = (self.takes_safety_copy && operation == Operation::Restore).then_some(self.plan.id);
         let outcome = safety_snapshot::with_journal(self.client, saved, |own| {
-            self.with_job(&progress, |job| restore(job, Journals { own, undone: &[] }))
+            self.with_job(&progress, |job| restore_with(job, Journals { own, undone: &[] }, self.sketch.as_ref()))
         })?;
         let mut outcome = outcome.attempt(|| format!("the restore into {} failed", self.plan.target))?;
         outcome

@@ -20,7 +20,6 @@ use super::Destination;
 use super::delta::{catch_up, deltas_of, outline};
 use super::session::{Vault, require_possible};
 use crate::Client;
-use crate::read::reader::SelectedSnapshot;
 
 /// A warm standby's database.
 pub(crate) struct StandbyDatabase<'a> {
@@ -31,13 +30,22 @@ pub(crate) struct StandbyDatabase<'a> {
     pub(crate) state: Option<&'a TargetState>,
 }
 
+/// How an update has ended.
+pub(crate) enum Outcome {
+    Updated(Update),
+    /// Nothing was written, because the database no longer equals the base.
+    Modified,
+    /// Nothing was written, for this reason.
+    NeedsFullRestore(String),
+}
+
 /// A verified update.
 pub(crate) struct Update {
     pub(crate) state: Option<TargetState>,
     /// Whether somebody else had written to the database.
     pub(crate) was_modified: bool,
-    /// The command that brings back what the update has replaced, if its safety copy is kept.
-    pub(crate) undo: Option<String>,
+    /// The restore whose safety copy has what they wrote.
+    pub(crate) saved: Option<RestoreId>,
     pub(crate) findings: Vec<Finding>,
 }
 
@@ -73,14 +81,14 @@ impl StandbyDatabase<'_> {
             .attempt(|| self.unusable())
     }
 
-    /// Writes what differs. `base` is the snapshot of the previous update. The inner error is the reason why a full
-    /// restore is needed instead.
+    /// Writes what differs. `base` is the snapshot of the previous update.
     pub(crate) fn update(
         &self,
-        selected: &SelectedSnapshot,
+        source: &str,
+        snapshot: &OpenSnapshot,
         base: Option<&OpenSnapshot>,
-    ) -> Result<Result<Update, String>, Failure> {
-        let (client, snapshot, failed) = (self.client, &selected.snapshot, || self.unusable());
+    ) -> Result<Outcome, Failure> {
+        let (client, failed) = (self.client, || self.unusable());
         let (view, base) = (snapshot.view()?, base.and_then(|it| it.view().ok()));
         let (target, live, progress) = (self.to.target(client)?, self.to.live(client)?, Progress::default());
         let (target, outline) = (deltas_of(target.as_ref())?, outline(&view, self.options)?);
@@ -97,8 +105,11 @@ impl StandbyDatabase<'_> {
         };
         let request = FromDelta::new(job, live.as_ref()).attempt(failed)?;
         let (plan, lock) = make_locked_plan(&request, live.as_ref(), &snapshot.ids, &progress).attempt(failed)?;
+        if tracker.was_modified() && base.is_some() {
+            return Ok(Outcome::Modified);
+        }
         if let Some(reason) = why_full_restore(&plan) {
-            return Ok(Err(reason.to_owned()));
+            return Ok(Outcome::NeedsFullRestore(reason.to_owned()));
         }
         require_possible(&plan)?;
         // The standby's own lock keeps other updates out. An operator's restore on this host must not have to wait.
@@ -109,24 +120,24 @@ impl StandbyDatabase<'_> {
             ids: &snapshot.ids,
             vault: vault.copies(),
             restore,
-            snapshot: selected.head().snapshot,
-            source: &selected.source,
+            snapshot: snapshot.manifest.head().snapshot,
+            source,
             undoes: None,
             progress: &progress,
             observer: &|_| Ok(()),
         };
         let carried = match carry_out_locked(&job, &plan, lock) {
-            Err(error) if needs_full_restore(&error) => return Ok(Err(error.to_string())),
+            Err(error) if needs_full_restore(&error) => return Ok(Outcome::NeedsFullRestore(error.to_string())),
             carried => carried.attempt(failed)?,
         };
         let keeps_copy = carried.has_written() && (tracker.was_modified() || self.state.is_none());
         if carried.has_written() && !keeps_copy {
             vault.copies().remove(restore).attempt(failed)?;
         }
-        Ok(Ok(Update {
+        Ok(Outcome::Updated(Update {
             state: tracker.state(),
             was_modified: tracker.was_modified(),
-            undo: keeps_copy.then(|| self.to.undo_command(client, restore)),
+            saved: keeps_copy.then_some(restore),
             findings: [carried.all_findings(), catch_up(target, &outline)].concat(),
         }))
     }

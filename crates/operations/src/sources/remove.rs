@@ -63,6 +63,12 @@ impl Removal {
                  strongroom accept {id}@latest --with-earlier"
             ));
         }
+        if row.as_ref().is_some_and(crate::protect::failover::warm::reported::is_expected) {
+            client.warn(format!(
+                "{name} has a warm standby. Its database stays on the standby's server, and gets no more refreshes or \
+                 erasures: drop it there"
+            ));
+        }
         let url = stored.map(|it| it.facts.url);
         Ok(Self { source: name.to_owned(), id, url, removed: false, snapshots, is_registered: row.is_some() })
     }

@@ -69,6 +69,13 @@ impl ChangeFilter {
         self.classes.is_none() && self.part.is_none() && self.keys.is_empty() && !self.names_authors()
     }
 
+    /// Whether a change of this kind is selected for certain, though perhaps in another part.
+    pub(super) fn covers_in_some_part(&self, class: &str, kind: RecordChange) -> bool {
+        let is_plain = self.keys.is_empty() && self.records.is_empty() && !self.names_authors();
+        let covers = |selected: ClassFilter| selected.kinds.contains(&kind) && selected.conditions.is_empty();
+        self.part.is_some() && is_plain && self.of(class).is_some_and(covers)
+    }
+
     /// What it selects of a class, if anything.
     pub fn of(&self, class: &str) -> Option<ClassFilter> {
         let all = || ClassFilter { kinds: ClassFilter::ALL_KINDS.to_vec(), ..ClassFilter::default() };

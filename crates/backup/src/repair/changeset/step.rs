@@ -423,7 +423,9 @@ where
             let is_needed = matches!(relation, Relation::Needed);
             let mut fields = match relation {
                 Relation::Neighbour => {
-                    *notes.entry(Note::Neighbour).or_default() += 1;
+                    if !self.filter.covers_in_some_part(&class.schema.name, delta.kind()) {
+                        *notes.entry(Note::Neighbour).or_default() += 1;
+                    }
                     return Ok(());
                 }
                 Relation::Columns(columns) => columns,

@@ -138,8 +138,7 @@ where
         if let Some(digests) = self.digests.get() {
             return Ok(digests);
         }
-        let digests = self.job.view.classes().map(|class| Digests::read(&class, self.job.view.ids()));
-        let digests = digests.collect::<Result<_, _>>()?;
+        let digests = Digests::read_all(self.job.view)?;
         Ok(self.digests.get_or_init(|| digests))
     }
 

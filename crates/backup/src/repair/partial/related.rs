@@ -121,10 +121,14 @@ impl Related {
 
     /// The references of a record, but for those that the target's record has already.
     fn new_references(&self, record: Written<'_>) -> Result<Vec<Resolved>, PartialError> {
-        let mut references = self.references(record.class, record.wanted)?;
-        if let Some(live) = record.live {
-            references.retain(|reference| !record.wanted.differing(live, &reference.columns).is_empty());
+        let Some(live) = record.live else { return self.references(record.class, record.wanted) };
+        let planned = self.graph.plan(record.class).into_iter().flat_map(ClassPlan::references);
+        let changed = record.wanted.differing(live, &planned.flat_map(|it| it.columns.clone()).collect::<Vec<_>>());
+        if changed.is_empty() {
+            return Ok(Vec::new());
         }
+        let mut references = self.references(record.class, record.wanted)?;
+        references.retain(|reference| reference.columns.iter().any(|column| changed.contains(column)));
         Ok(references)
     }
 }

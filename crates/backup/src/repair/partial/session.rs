@@ -17,6 +17,9 @@ use super::error::PartialError;
 pub(super) use crate::repair::changeset::{RECORDS_MAX, ROW_BYTES_MAX};
 use crate::snapshot::progress::Progress;
 
+/// Rows of the target that are held at once before they are shared with equal ones.
+pub(super) const LOOKUPS_AT_ONCE: usize = 4_096;
+
 /// Values in one statement.
 pub(super) const VALUES_AT_ONCE: usize = 256;
 
@@ -76,10 +79,12 @@ impl<'s> CachedSession<'s> {
         hold: Hold,
     ) -> Result<Vec<Vec<Row>>, PartialError> {
         let mut answers: Vec<Vec<Row>> = vec![Vec::new(); questions.len()];
-        for (number, chunk) in questions.chunks(VALUES_AT_ONCE).enumerate() {
+        let is_by_key = columns.len() == 1 && columns == key_columns(&class.schema);
+        let at_once = self.session.keys_at_once().filter(|_| is_by_key).unwrap_or(VALUES_AT_ONCE);
+        for (number, chunk) in questions.chunks(at_once).enumerate() {
             let mut places: HashMap<&[Value], Vec<usize>> = HashMap::new();
             for (at, values) in chunk.iter().enumerate() {
-                places.entry(values).or_default().push(number * VALUES_AT_ONCE + at);
+                places.entry(values).or_default().push(number * at_once + at);
             }
             let values: Vec<Vec<Value>> = places.keys().map(|values| values.to_vec()).collect();
             let mut strays = false;

@@ -13,7 +13,7 @@ use super::plan::{Action, Plan, PlannedClass, PlannedRecord, Step};
 use super::planner::after;
 use super::request::{RestoreContext, RestoreRequest};
 use super::safety::SavedRecord;
-use super::session::CachedSession;
+use super::session::{CachedSession, LOOKUPS_AT_ONCE};
 use crate::snapshot::values::is_equivalent;
 
 /// Rows that are written, or read back, in one batch.
@@ -139,7 +139,7 @@ fn current_rows(
     records: &[&PlannedRecord],
 ) -> Result<Vec<Option<Row>>, PartialError> {
     let mut current = Vec::with_capacity(records.len());
-    for batch in records.chunks(ROWS_AT_ONCE) {
+    for batch in records.chunks(LOOKUPS_AT_ONCE) {
         let rows = batch.iter().filter_map(|it| it.triple.wanted.as_ref().or(it.triple.live.as_ref()));
         let keys: Vec<Vec<Value>> = rows.filter_map(|row| row.values(key_columns(&class.schema))).collect();
         let mut found = session.by_keys(class, &keys)?;

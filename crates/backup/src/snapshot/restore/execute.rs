@@ -12,6 +12,7 @@ use strongroom_core::record::ClassSchema;
 
 use super::checksum::{Checksum, Loaded};
 use super::loading::load_all;
+use super::sketch::Sketch;
 use super::verification::{Verification, VerificationJob, read_back};
 use crate::snapshot::masking::Masker;
 use crate::snapshot::progress::Progress;
@@ -179,6 +180,18 @@ pub fn restore<S: ObjectStore>(job: &RestoreJob<'_, S>, journals: Journals<'_>) 
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
+    restore_with(job, journals, None)
+}
+
+/// The same, or only a sketch of it. Whatever is loaded is verified.
+pub fn restore_with<S: ObjectStore>(
+    job: &RestoreJob<'_, S>,
+    journals: Journals<'_>,
+    sketch: Option<&Sketch>,
+) -> Result<RestoreOutcome, RestoreError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
     let prepared = Prepared::new(job.view)?;
     let load_plan = prepared.load_plan(job);
     let mut findings = job.target.plan(&load_plan)?;
@@ -196,7 +209,7 @@ where
         return Ok(outcome);
     }
     let load = job.target.begin(&load_plan)?;
-    match load_and_judge(job, load.as_ref(), &prepared.native) {
+    match load_and_judge(job, load.as_ref(), &prepared.native, sketch) {
         Ok((records_written, more, verdict)) => {
             findings.extend(more);
             let mut outcome = RestoreOutcome { records_written, findings, verdict, published: false, set_aside: None };
@@ -231,11 +244,12 @@ fn load_and_judge<S: ObjectStore>(
     job: &RestoreJob<'_, S>,
     load: &dyn Load,
     native: &[NativeBlob],
+    sketch: Option<&Sketch>,
 ) -> Result<(u64, Vec<Finding>, Verification), RestoreError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    let (written, mut checksums) = load_all(job, load)?;
+    let (written, mut checksums) = load_all(job, load, sketch)?;
     let is_masked = checksums.values().any(|loaded| !matches!(loaded, Loaded::Exact(_)));
     let mut findings = load.after_data()?;
     let mut rejected = Vec::new();
@@ -263,7 +277,7 @@ where
         progress: job.progress,
     };
     let (built, read) = std::thread::scope(|scope| {
-        let building = scope.spawn(|| load.beside_verification());
+        let building = scope.spawn(|| if sketch.is_some() { Ok(()) } else { load.beside_verification() });
         let read = read_back(&judge, &checksums);
         (building.join().unwrap_or(Err(SourceError::Stopped)), read)
     });

@@ -6,13 +6,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use strongroom_connector::source::SourceError;
 use strongroom_connector::target::{FeedRecord, Load, RecordFeed};
-use strongroom_core::id::RecordDigest;
 use strongroom_core::tree::leaf::Leaf;
 use strongroom_core::tree::params::Top;
 use strongroom_masking::ClassMasker;
 
 use super::checksum::{Checksum, Loaded};
 use super::execute::{RestoreError, RestoreJob};
+use super::sketch::Sketch;
 use crate::snapshot::masking::RecordMasker;
 use crate::snapshot::view::{ClassView, ObjectStore, ViewError};
 
@@ -32,12 +32,13 @@ struct Task<'c, 'a, S> {
 struct Shares {
     left: usize,
     /// `None` once the target has refused a share.
-    checksum: Option<Checksum>,
+    fed: Option<Fed>,
 }
 
 struct Loader<'j, 'a, S> {
     job: &'j RestoreJob<'a, S>,
     load: &'j dyn Load,
+    sketch: Option<&'j Sketch>,
     shares: Mutex<BTreeMap<&'a str, Shares>>,
     totals: Mutex<Totals<'a>>,
     stop: AtomicBool,
@@ -48,7 +49,11 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Loads all classes, the largest first.
-pub(super) fn load_all<'a, S: ObjectStore>(job: &RestoreJob<'a, S>, load: &dyn Load) -> Result<Totals<'a>, RestoreError>
+pub(super) fn load_all<'a, S: ObjectStore>(
+    job: &RestoreJob<'a, S>,
+    load: &dyn Load,
+    sketch: Option<&Sketch>,
+) -> Result<Totals<'a>, RestoreError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
@@ -63,13 +68,13 @@ where
         if is_large && load.shares(class.schema(), weight(class) > per_lane + per_lane / 2) {
             let leaves = class.leaves()?;
             let ranges = leaves.chunks(leaves.len().div_ceil(job.loaders).max(1));
-            shares.insert(class.name(), Shares { left: ranges.len(), checksum: Some(Checksum::default()) });
+            shares.insert(class.name(), Shares { left: ranges.len(), fed: Some(Fed::default()) });
             tasks.extend(ranges.map(|range| Task { class, share: Some(range.to_vec()) }));
         } else {
             tasks.push_back(Task { class, share: None });
         }
     }
-    let loader = Loader { job, load, shares: Mutex::new(shares), totals: Mutex::default(), stop: false.into() };
+    let loader = Loader { job, load, sketch, shares: Mutex::new(shares), totals: Mutex::default(), stop: false.into() };
     let (tasks, error) = (Mutex::new(tasks), Mutex::new(None));
     let work = |lane: usize| {
         while !loader.stop.load(Ordering::Relaxed) {
@@ -95,12 +100,12 @@ enum FeedStop {
     Target(SourceError),
 }
 
-/// What was fed to the target.
-#[derive(Default)]
+/// The records that were fed to the target.
+#[derive(Clone, Copy, Default)]
 struct Fed {
-    original: Checksum,
-    /// The same after masking, if that has changed a record.
-    masked: Option<Checksum>,
+    checksum: Checksum,
+    /// Whether any differs from the snapshot's.
+    is_changed: bool,
 }
 
 impl<'a, S: ObjectStore> Loader<'_, 'a, S>
@@ -110,13 +115,7 @@ where
     fn whole(&self, lane: usize, class: &ClassView<'a, S>) -> Result<(), RestoreError> {
         let parts = Vec::from_iter(class.top()?);
         let (records, fed) = self.feed(class, &parts, |feed| self.load.load(lane, class.schema(), feed))?;
-        let masker = self.job.masker.and_then(|it| it.class(class.name()));
-        let loaded = if masker.is_some_and(ClassMasker::has_changed_keys) {
-            Some(Loaded::Altered(fed.masked.unwrap_or(fed.original)))
-        } else {
-            fed.masked.map(Loaded::Masked).or_else(|| exact(class, fed.original))
-        };
-        self.add(class, records, loaded);
+        self.add(class, records, fed);
         Ok(())
     }
 
@@ -124,18 +123,28 @@ where
         let (is_taken, fed) = self.feed(class, leaves, |feed| self.load.load_share(lane, class.schema(), feed))?;
         let ended = locked(&self.shares).get_mut(class.name()).and_then(|shares| {
             shares.left -= 1;
-            shares.checksum = shares.checksum.filter(|_| is_taken);
-            shares.checksum.iter_mut().for_each(|sum| sum.merge(fed.original));
-            (shares.left == 0).then_some(shares.checksum)
+            shares.fed = shares.fed.filter(|_| is_taken).map(|mut all| {
+                all.checksum.merge(fed.checksum);
+                Fed { is_changed: all.is_changed || fed.is_changed, ..all }
+            });
+            (shares.left == 0).then_some(shares.fed)
         });
-        let Some(checksum) = ended else { return Ok(()) };
-        self.load.end_shares(lane, class.schema(), checksum.map(|it| it.records))?;
-        let Some(checksum) = checksum else { return self.whole(lane, class) };
-        self.add(class, checksum.records, exact(class, checksum));
+        let Some(all) = ended else { return Ok(()) };
+        self.load.end_shares(lane, class.schema(), all.map(|it| it.checksum.records))?;
+        let Some(all) = all else { return self.whole(lane, class) };
+        self.add(class, all.checksum.records, all);
         Ok(())
     }
 
-    fn add(&self, class: &ClassView<'a, S>, records: u64, loaded: Option<Loaded>) {
+    fn add(&self, class: &ClassView<'a, S>, records: u64, Fed { checksum, is_changed }: Fed) {
+        let masker = self.job.masker.and_then(|it| it.class(class.name()));
+        let loaded = if masker.is_some_and(ClassMasker::has_changed_keys) {
+            Some(Loaded::Altered(checksum))
+        } else if is_changed {
+            Some(Loaded::Masked(checksum))
+        } else {
+            (checksum.records == class.entry().records).then_some(Loaded::Exact(checksum))
+        };
         let (written, checksums) = &mut *locked(&self.totals);
         *written += records;
         checksums.extend(loaded.map(|it| (class.name(), it)));
@@ -150,25 +159,28 @@ where
     ) -> Result<(T, Fed), RestoreError> {
         let (mut view_error, mut sums, ids) = (None, Fed::default(), self.job.view.ids());
         let mut masker = RecordMasker::new(self.job.masker, ids, class.schema());
+        let (sketch, mut blanked) = (self.sketch.filter(|it| it.blanks(class.name())), Vec::new());
         let mut feed = |take: &mut dyn FnMut(&FeedRecord<'_>) -> Result<(), SourceError>| {
-            let (mut original, mut written, mut is_changed) = (Checksum::default(), Checksum::default(), false);
-            let mut take = |record: &FeedRecord<'_>, digest: Option<RecordDigest>| {
-                let Some(masking) = &mut masker else { return take(record) };
-                let changed = masking.feed(record, &mut *take)?;
-                is_changed |= changed.is_some();
-                written.add(changed.or(digest).unwrap_or_else(|| ids.record(record.record)));
-                Ok(())
-            };
+            sums = Fed { is_changed: sketch.is_some(), ..Fed::default() };
             let mut visit = |leaf: &Leaf| {
                 if self.stop.load(Ordering::Relaxed) {
                     return Err(FeedStop::Target(SourceError::Stopped));
                 }
                 for at in 0..leaf.len() {
-                    let record = leaf.record(at);
-                    let large = class.large_values(record).map_err(FeedStop::View)?;
-                    take(&FeedRecord { record, large: &large }, leaf.digest(at)).map_err(FeedStop::Target)?;
+                    let (mut record, mut digest) = (leaf.record(at), leaf.digest(at));
+                    if let Some(sketch) = sketch {
+                        sketch.apply(record, &mut blanked).map_err(|error| FeedStop::View(error.into()))?;
+                        (record, digest) = (&blanked, None);
+                    }
+                    let row = FeedRecord { record, large: &class.large_values(record).map_err(FeedStop::View)? };
+                    let other = match &mut masker {
+                        Some(masker) => masker.feed(&row, &mut *take),
+                        None => take(&row).map(|()| None),
+                    };
+                    let other = other.map_err(FeedStop::Target)?;
+                    sums.is_changed |= other.is_some();
+                    sums.checksum.add(other.or(digest).unwrap_or_else(|| ids.record(record)));
                 }
-                (0..leaf.len()).filter_map(|at| leaf.digest(at)).for_each(|digest| original.add(digest));
                 self.job.progress.records.fetch_add(leaf.len() as u64, Ordering::Relaxed);
                 Ok(())
             };
@@ -176,9 +188,8 @@ where
                 (class.reader(), |it| FeedStop::View(ViewError::read::<S>(class.name(), it)));
             let walked =
                 parts.iter().try_for_each(|part| reader.for_each_leaf(Some(*part), &mut visit).map_err(unreadable)?);
-            sums = Fed { original, masked: is_changed.then_some(written) };
             match walked {
-                Ok(()) => Ok(original.records),
+                Ok(()) => Ok(sums.checksum.records),
                 Err(FeedStop::Target(error)) => Err(error),
                 Err(FeedStop::View(error)) => {
                     view_error = Some(error);
@@ -189,12 +200,4 @@ where
         let loaded = load(&mut feed);
         view_error.map_or_else(|| Ok((loaded?, sums)), |error| Err(error.into()))
     }
-}
-
-/// The checksum of a class, if all its records were fed.
-fn exact<S: ObjectStore>(class: &ClassView<'_, S>, checksum: Checksum) -> Option<Loaded>
-where
-    S::Error: std::error::Error + Send + Sync + 'static,
-{
-    (checksum.records == class.entry().records).then_some(Loaded::Exact(checksum))
 }

@@ -363,14 +363,18 @@ impl Takeover {
             source.snapshots.iter().find(|it| it.snapshot == snapshot.to_string()).map_or(0, |it| it.cut_wall_us);
         let taken_us = self.report.point.as_ref().map_or(taken_us, |point| point.time.0);
         let login = self.restore_as.as_ref().unwrap_or(&self.target);
-        let updated = warm.map(|it| it.update(cx.client, login, &selected, cx.options.restore, false));
-        match updated.unwrap_or(Ok(Progress::NeedsFullRestore { replace: false })) {
+        let update =
+            |warm: &mut WarmStandby| match warm.update(cx.client, login, &selected, cx.options.restore, false)? {
+                it @ Progress::NeedsFullRestore { is_untouched: true } => warm.remove(cx.client, login).map(|()| it),
+                it => Ok(it),
+            };
+        match warm.map_or(Ok(Progress::NeedsFullRestore { is_untouched: true }), update) {
             Ok(Progress::Verified { findings, .. }) => {
                 self.warn_of(cx, &findings);
                 let first = findings.iter().find(|it| it.severity == Severity::Incomplete);
                 self.report.incomplete = first.map(|it| text::shown(&format!("{}: {}", it.subject, it.message)));
             }
-            Ok(Progress::NeedsFullRestore { replace }) => self.restore_in_full(cx, selected, replace)?,
+            Ok(Progress::NeedsFullRestore { is_untouched }) => self.restore_in_full(cx, selected, !is_untouched)?,
             Err(failure) if failure.code() == Code::Interrupted => return Err(failure),
             Err(failure) => {
                 cx.client.warn(format!("{} is restored in full: {}", self.report.source, failure.chain().join(": ")));

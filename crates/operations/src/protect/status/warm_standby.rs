@@ -67,8 +67,8 @@ pub fn finding(coordinator: &mut Coordinator, row: &SourceRow, now: WallTime) ->
 fn judge(name: &str, refresh: Option<&DrillResult>, snapshots: &[SnapshotRow], now: WallTime) -> Option<Finding> {
     let finding = |kind, what: String, next: &str| {
         let next = format!(
-            "{next} On its host: strongroom source set {name} --warm-standby --identity DIR --key FILE. To end it: \
-             strongroom source set {name} --no-warm-standby"
+            "{next} On its host: strongroom source set {name} --warm-standby --identity DIR --key FILE. To end it, give \
+             --no-warm-standby instead"
         );
         Some(Finding::attention(kind, format!("source {name}"), what, next))
     };
@@ -84,7 +84,7 @@ fn judge(name: &str, refresh: Option<&DrillResult>, snapshots: &[SnapshotRow], n
             return finding("warm_standby_failed", what, "Allow that place and refresh it, or name another standby.");
         }
         Some(code) => {
-            let what = format!("its warm standby has not been refreshed since an error ({code}) at {time}");
+            let what = format!("its warm standby is outdated or missing since an error ({code}) at {time}");
             return finding("warm_standby_failed", what, "Refresh it to see the cause.");
         }
         None => {}

@@ -29,7 +29,7 @@ use crate::restore::session::{self, ConflictRule, PartialReport};
 use crate::restore::snapshot_run::SnapshotRun;
 
 /// A part has about this fraction of the limits of a transaction. That bounds memory, and leaves room for related records.
-const LIMIT_DIVISOR: usize = 3;
+const LIMIT_DIVISOR: usize = 4;
 
 /// A part that is too large is halved until it has this fraction of its first size. Beyond that, its records belong
 /// together.

@@ -7,33 +7,38 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use strongroom_connector::row::Row;
+use strongroom_core::codec::Reader;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::id::RecordDigest;
+use strongroom_core::tree::block::read_block;
 use strongroom_core::tree::leaf::Leaf;
 use strongroom_core::tree::params::Top;
+use strongroom_core::tree::reader::{PartSource, TreeReader};
 
 use crate::snapshot::view::parallel::in_order;
-use crate::snapshot::view::{ClassView, ObjectStore, ViewError};
+use crate::snapshot::view::{ClassView, ObjectStore, SnapshotView, ViewError};
 
-/// The bits of an entry that hold the number of the record's leaf. The other 96 are from its keyed digest.
-const LEAF_BITS: u128 = u32::MAX as u128;
+/// The bits of an entry that hold the record's position in its class. The other 96 are from its keyed digest.
+const POSITION_BITS: u128 = u32::MAX as u128;
 
 /// Leaves that one thread reads at a time. Neighbours share compressed frames.
 const LEAVES_AT_ONCE: usize = 128;
 
+const PARALLEL_SORT_ENTRIES_MIN: usize = 1 << 16;
+
 /// The mean number of entries in a bucket.
-const BUCKET_ENTRIES: usize = 8;
+const BUCKET_ENTRIES: usize = 4;
 
 fn prefix(digest: RecordDigest) -> u128 {
-    u128::from_be_bytes(digest.0) & !LEAF_BITS
+    u128::from_be_bytes(digest.0) & !POSITION_BITS
 }
 
 /// The records of a class, without their contents.
 pub(super) struct Digests {
     /// In ascending order.
     entries: Vec<u128>,
-    /// The position of the first entry of each bucket. A search of all entries would miss the processor's cache.
-    buckets: Vec<usize>,
+    /// The position of the first entry of each bucket, and the end of the last. A search of all entries would miss the processor's cache.
+    buckets: Vec<u32>,
 }
 
 /// Divides digests evenly and in their order into buckets.
@@ -41,45 +46,78 @@ fn bucket_of(entry: u128, buckets: usize) -> usize {
     usize::try_from(((entry >> 64) * buckets as u128) >> 64).unwrap_or_default()
 }
 
+/// Sorts the halves of many entries on two threads.
+fn sort(entries: &mut [u128]) {
+    if entries.len() < PARALLEL_SORT_ENTRIES_MIN {
+        return entries.sort_unstable();
+    }
+    let (low, _, high) = entries.select_nth_unstable(entries.len() / 2);
+    std::thread::scope(|scope| {
+        scope.spawn(|| low.sort_unstable());
+        high.sort_unstable();
+    });
+}
+
 impl Digests {
     fn new(mut entries: Vec<u128>) -> Self {
-        entries.sort_unstable();
+        sort(&mut entries);
         entries.shrink_to_fit();
         let count = entries.len() / BUCKET_ENTRIES + 1;
         let mut buckets = Vec::with_capacity(count);
-        for (at, entry) in entries.iter().enumerate() {
+        for (at, entry) in (0..).zip(&entries) {
             buckets.resize(bucket_of(*entry, count) + 1, at);
         }
-        buckets.resize(count, entries.len());
+        buckets.resize(count + 1, u32::try_from(entries.len()).unwrap_or(u32::MAX));
         Self { entries, buckets }
+    }
+
+    fn start_of(&self, bucket: usize) -> usize {
+        self.buckets.get(bucket).map_or(self.entries.len(), |start| *start as usize)
+    }
+
+    fn bucket(&self, prefix: u128) -> usize {
+        bucket_of(prefix, self.buckets.len() - 1)
     }
 
     /// The position of the first entry that is not less than a prefix.
     fn position(&self, prefix: u128) -> usize {
-        let bucket = bucket_of(prefix, self.buckets.len());
-        let [start, end] = [bucket, bucket + 1].map(|it| self.buckets.get(it).copied().unwrap_or(self.entries.len()));
+        let bucket = self.bucket(prefix);
+        let [start, end] = [bucket, bucket + 1].map(|it| self.start_of(it));
         start + self.entries.get(start..end).unwrap_or_default().partition_point(|entry| *entry < prefix)
     }
 
-    pub(super) fn read<S: ObjectStore>(class: &ClassView<'_, S>, ids: &IdFunctions) -> Result<Self, ViewError>
+    /// The digests of each class. One class is sorted while the next is read.
+    pub(super) fn read_all<S: ObjectStore>(view: &SnapshotView<'_, S>) -> Result<Vec<Self>, ViewError>
     where
         S::Error: std::error::Error + Send + Sync + 'static,
     {
-        let leaves: Vec<(u128, Top)> = (0..).zip(class.leaves()?).collect();
-        let entries = read_leaves(class, &leaves, |number, leaf, entries| {
-            entries.extend((0..leaf.len()).map(|at| entry(leaf, at, number, ids)));
-            Ok(())
-        })?;
-        Ok(Self::new(entries))
+        let (sender, receiver) = std::sync::mpsc::sync_channel(1);
+        std::thread::scope(|scope| {
+            let sorter = scope.spawn(move || receiver.into_iter().map(Self::new).collect());
+            for class in view.classes() {
+                sender.send(Self::entries(&class, view.ids())?).ok();
+            }
+            drop(sender);
+            Ok(sorter.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        })
+    }
+
+    fn entries<S: ObjectStore>(class: &ClassView<'_, S>, ids: &IdFunctions) -> Result<Vec<u128>, ViewError>
+    where
+        S::Error: std::error::Error + Send + Sync + 'static,
+    {
+        for_leaves(class, &leaves(class)?, |reader, (first, top), entries| {
+            with_leaf(class, reader, top, |leaf| {
+                let digest = |at| leaf.digest(at).unwrap_or_else(|| ids.record(leaf.record(at)));
+                entries.extend((0..leaf.len()).map(|at| prefix(digest(at)) | (first + at as u128)));
+                Ok(())
+            })
+        })
     }
 
     pub(super) fn checklist(&self) -> Checklist<'_> {
         Checklist { digests: self, seen: self.entries.iter().map(|_| AtomicU32::new(0)).collect() }
     }
-}
-
-fn entry(leaf: &Leaf, at: usize, number: u128, ids: &IdFunctions) -> u128 {
-    prefix(leaf.digest(at).unwrap_or_else(|| ids.record(leaf.record(at)))) | number
 }
 
 /// Which records of a class the target has shown.
@@ -93,12 +131,12 @@ impl Checklist<'_> {
     /// Loads the memory that checking these digests off will need. The table is far larger than the processor's cache, and
     /// independent loads overlap, whereas each check would wait for its own.
     pub(super) fn prefetch(&self, digests: impl Iterator<Item = RecordDigest> + Clone) {
-        let Digests { entries, buckets } = self.digests;
-        let start = |digest| buckets.get(bucket_of(prefix(digest), buckets.len())).copied().unwrap_or_default();
+        let (entries, start) =
+            (&self.digests.entries, |digest| self.digests.start_of(self.digests.bucket(prefix(digest))));
         std::hint::black_box(digests.clone().map(start).sum::<usize>());
         let load = |at: usize| {
-            let [first, middle] = [at, at + BUCKET_ENTRIES / 2].map(|it| entries.get(it).copied().unwrap_or_default());
-            first ^ middle ^ u128::from(self.seen.get(at).map_or(0, |seen| seen.load(Ordering::Relaxed)))
+            let [first, last] = [at, at + BUCKET_ENTRIES].map(|it| entries.get(it).copied().unwrap_or_default());
+            first ^ last ^ u128::from(self.seen.get(at).map_or(0, |seen| seen.load(Ordering::Relaxed)))
         };
         std::hint::black_box(digests.map(start).map(load).fold(0, |all, it| all ^ it));
     }
@@ -107,7 +145,7 @@ impl Checklist<'_> {
     pub(super) fn check_off(&self, digest: RecordDigest) -> bool {
         let prefix = prefix(digest);
         let first = self.digests.position(prefix);
-        let matches = |at: usize| self.digests.entries.get(at).is_some_and(|entry| entry & !LEAF_BITS == prefix);
+        let matches = |at: usize| self.digests.entries.get(at).is_some_and(|entry| entry & !POSITION_BITS == prefix);
         let seen = self.seen.get(first).filter(|_| matches(first));
         seen.is_some_and(|seen| matches(first + seen.fetch_add(1, Ordering::Relaxed) as usize))
     }
@@ -115,7 +153,7 @@ impl Checklist<'_> {
     /// The records that were not checked off.
     pub(super) fn missing(&self) -> Missing {
         let (mut missing, mut first) = (Vec::new(), 0);
-        for equal in self.digests.entries.chunk_by(|one, other| one ^ other <= LEAF_BITS) {
+        for equal in self.digests.entries.chunk_by(|one, other| one ^ other <= POSITION_BITS) {
             let seen = self.seen.get(first).map_or(0, |seen| seen.load(Ordering::Relaxed));
             missing.extend(equal.iter().skip(seen as usize));
             first += equal.len();
@@ -142,30 +180,71 @@ impl Missing {
     where
         S::Error: std::error::Error + Send + Sync + 'static,
     {
-        let mut by_leaf: BTreeMap<u128, Vec<u128>> = BTreeMap::new();
-        for entry in &self.0 {
-            by_leaf.entry(entry & LEAF_BITS).or_default().push(*entry);
-        }
-        let all = if by_leaf.is_empty() { Vec::new() } else { class.leaves()? };
-        let leaves: Vec<(u128, Top)> = (0..).zip(all).filter(|(number, _)| by_leaf.contains_key(number)).collect();
-        read_leaves(class, &leaves, |number, leaf, rows| {
-            let mut wanted = by_leaf.get(&number).cloned().unwrap_or_default();
-            for at in 0..leaf.len() {
-                let entry = entry(leaf, at, number, ids);
-                let Some(position) = wanted.iter().position(|it| *it == entry) else { continue };
-                wanted.swap_remove(position);
-                rows.extend(Some(class.row(leaf.record(at))?).filter(|row| admit(row.as_bytes().len())));
+        let wanted: BTreeMap<u128, u128> = self.0.iter().map(|it| (it & POSITION_BITS, it & !POSITION_BITS)).collect();
+        let within = |(first, top): (u128, Top)| wanted.range(first..first + u128::from(top.records));
+        let mut leaves = if wanted.is_empty() { Vec::new() } else { leaves(class)? };
+        leaves.retain(|leaf| within(*leaf).next().is_some());
+        for_leaves(class, &leaves, |reader, (first, top), rows| {
+            let position = |it: &u128| usize::try_from(it - first).unwrap_or(usize::MAX);
+            let wanted: BTreeMap<usize, u128> =
+                within((first, top)).map(|(at, prefix)| (position(at), *prefix)).collect();
+            let mut add = |record: &[u8]| {
+                rows.extend(Some(class.row(record)?).filter(|row| admit(row.as_bytes().len())));
+                Ok(())
+            };
+            match pick(class.store(), top, &wanted, ids) {
+                Some(records) => records.iter().try_for_each(|record| add(record)),
+                None => with_leaf(class, reader, top, |leaf| wanted.keys().try_for_each(|at| add(leaf.record(*at)))),
             }
-            Ok(())
         })
     }
 }
 
-/// Visits numbered leaves on several threads, and returns what `select` has collected, in the order of the leaves.
-fn read_leaves<S: ObjectStore, T: Send>(
+/// Takes the records with these positions and digests from a leaf that is stored in full, without hashing its others.
+fn pick<S: PartSource>(
+    store: &S,
+    leaf: Top,
+    wanted: &BTreeMap<usize, u128>,
+    ids: &IdFunctions,
+) -> Option<Vec<Vec<u8>>> {
+    let form = store.form(store.places(leaf.id.hint(), false).ok()?.first()?, false).ok()?.filter(|it| !it.delta)?;
+    let (mut reader, mut at, mut records) = (Reader::new(&form.body, "full leaf"), 0, Vec::new());
+    let (_generation, _first_ordinal) = (reader.varint().ok()?, reader.varint().ok()?);
+    let read = read_block(&mut reader, |record| {
+        records.extend(wanted.get(&at).filter(|it| **it == prefix(ids.record(record))).map(|_| record.to_vec()));
+        at += 1;
+        Ok(())
+    });
+    (read.is_ok() && records.len() == wanted.len()).then_some(records)
+}
+
+/// The leaves of a class, each with the position of its first record.
+fn leaves<S: ObjectStore>(class: &ClassView<'_, S>) -> Result<Vec<(u128, Top)>, ViewError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    let place = |next: &mut u128, top: Top| Some((std::mem::replace(next, *next + u128::from(top.records)), top));
+    Ok(class.leaves()?.into_iter().scan(0, place).collect())
+}
+
+/// Reads and verifies a leaf.
+fn with_leaf<S: ObjectStore>(
+    class: &ClassView<'_, S>,
+    reader: &mut TreeReader<'_, S>,
+    top: Top,
+    mut visit: impl FnMut(&Leaf) -> Result<(), ViewError>,
+) -> Result<(), ViewError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    reader.for_each_leaf(Some(top), &mut visit).map_err(|error| ViewError::read::<S>(class.name(), error))?
+}
+
+/// Visits leaves on several threads, and returns what `select` has collected, in the order of the leaves.
+fn for_leaves<S: ObjectStore, T: Send>(
     class: &ClassView<'_, S>,
     leaves: &[(u128, Top)],
-    select: impl Fn(u128, &Leaf, &mut Vec<T>) -> Result<(), ViewError> + Sync,
+    select: impl Fn(&mut TreeReader<'_, S>, (u128, Top), &mut Vec<T>) -> Result<(), ViewError> + Sync,
 ) -> Result<Vec<T>, ViewError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
@@ -175,11 +254,7 @@ where
         let mut reader = class.reader();
         move |leaves: &&[(u128, Top)]| {
             let mut selected = Vec::new();
-            for (number, top) in *leaves {
-                let read = reader.for_each_leaf(Some(*top), &mut |leaf: &Leaf| select(*number, leaf, &mut selected));
-                read.map_err(|error| ViewError::read::<S>(class.name(), error))??;
-            }
-            Ok(selected)
+            leaves.iter().try_for_each(|leaf| select(&mut reader, *leaf, &mut selected)).map(|()| selected)
         }
     };
     let tasks: Vec<_> = leaves.chunks(LEAVES_AT_ONCE).collect();

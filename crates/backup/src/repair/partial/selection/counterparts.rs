@@ -11,10 +11,8 @@ use super::classes::{Class, Table};
 use super::{Counterpart, Node, NodeId, Selection};
 use crate::repair::partial::conflict::Conflict;
 use crate::repair::partial::error::PartialError;
+use crate::repair::partial::session::LOOKUPS_AT_ONCE;
 use crate::snapshot::identity::Likeness;
-
-/// Rows of the target that are held at once before they are shared with equal ones.
-const LOOKUPS_AT_ONCE: usize = 4_096;
 
 impl Node {
     /// The conflict if the record's key belongs, or may belong, to another record in the target.

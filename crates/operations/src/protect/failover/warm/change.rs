@@ -121,7 +121,13 @@ impl WarmStandbyChange {
         let standby = self.folder.as_ref().map(|folder| WarmStandby::lock(folder, &self.name)).transpose()?.flatten();
         let database = standby.as_ref().and_then(|it| it.saved.database.as_ref()).map(|it| it.url.clone());
         standby.map(WarmStandby::forget).transpose()?;
-        self.source.map(|source| reported::expect(client, source, false)).transpose()?;
+        match self.source.map(|source| reported::expect(client, source, false)) {
+            Some(Err(failure)) if self.folder.is_some() => client.warn(format!(
+                "the refreshes have stopped, but {}. `status` expects them until an operator repeats the command",
+                failure.chain().join(": ")
+            )),
+            withdrawn => drop(withdrawn.transpose()?),
+        }
         if let Some(url) = database {
             client.warn(format!(
                 "{url} stays as it is, and erasures no longer reach it. Drop it unless it is in use, or a failover needs --replace"

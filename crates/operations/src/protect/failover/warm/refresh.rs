@@ -21,7 +21,7 @@ use crate::protect::failover::plan::{Hosts, newest_snapshots};
 use crate::protect::failover::takeover::blocked;
 use crate::protect::failover::{Options, target};
 use crate::read::reader::SelectedSnapshot;
-use crate::restore::full::{self, FullRestore};
+use crate::restore::full::{self, FullRestore, Restored};
 use crate::sources::standby;
 
 /// Without a new snapshot, all rows are compared at this interval.
@@ -68,7 +68,9 @@ impl Goal {
         })?;
         let target =
             planned.target.map_or_else(|| standby::saved(folder, name), |it| Ok(Some(it)))?.ok_or_else(|| {
-                let next = "Run the command on the standby's host, and add --standby-url URL.";
+                let standby =
+                    Some(row.standby.as_str()).filter(|it| !it.is_empty()).unwrap_or("that is to be the standby");
+                let next = format!("Run the command on the host of the agent {standby}, with --standby-url URL.");
                 blocked(format!("this host has no standby database for {name}"), next)
             })?;
         let is_standby = planned.standby.unwrap_or(&row.standby) == own.name && hosts.origin(&row) != Some(own);
@@ -109,7 +111,7 @@ impl Goal {
         Err(blocked(format!("the standby database {url} is a registered source"), next))
     }
 
-    /// Plans the first restore, which must not replace anything.
+    /// Plans a full restore.
     pub(super) fn prepare<'a>(
         &'a self,
         client: &'a Client,
@@ -122,6 +124,7 @@ impl Goal {
                 "A warm standby starts from an empty database. Drop this one if it is not needed, or name another with \
                  --standby-url.",
             ),
+            _ if failure.next().contains("--no-owner") => failure.advise("Create these roles on the standby's server."),
             _ => failure,
         })
     }
@@ -131,8 +134,10 @@ impl Goal {
 pub fn refresh_if_due(client: &Client, folder: &AgentFolder, name: &str) -> Result<Option<SnapshotId>, Failure> {
     let Some(saved) = store::read(folder, name)? else { return Ok(None) };
     let client = &saved.access.applied_to(client.clone().without_totp());
-    let goal = match Goal::read(client, folder, &saved.source.to_string(), Planned::default()) {
-        Err(failure) if failure.code() == Code::NotFound => return follow_removal(client, folder, name).map(|()| None),
+    let id = saved.source.to_string();
+    let is_removed = || Ok::<_, Failure>(Coordinator::look(client)?.sources()?.values().all(|row| row.source != id));
+    let goal = match Goal::read(client, folder, &id, Planned::default()) {
+        Err(_) if is_removed()? => return follow_removal(client, folder, name).map(|()| None),
         goal => goal?,
     };
     let is_waiting = |it: &Attempted| {
@@ -211,21 +216,25 @@ fn bring_up_to_date(
     goal.require_no_source(client)?;
     let (mut began, options) = (client.clock.monotonic(), RestoreOptions::default());
     let mut selected = goal.open(client)?;
-    let mut progress = match standby.saved.database_at(client, &goal.target).map(|it| it.erased) {
-        None => Progress::NeedsFullRestore { replace: false },
-        // An update would leave the erased values in the database's free space.
-        Some(erased)
-            if erased != goal.erased
-                && standby.remove_if_untouched(client, &goal.target, &selected).unwrap_or(false) =>
-        {
-            Progress::NeedsFullRestore { replace: false }
-        }
-        Some(_) => standby.update(client, &goal.target, &selected, options, compares_all)?,
+    let (database, is_own) =
+        (standby.database(client, &goal.target, options), standby.saved.database_at(client, &goal.target));
+    let (is_new, is_erased) = (is_own.is_none(), is_own.is_some_and(|it| it.erased != goal.erased));
+    // An update would leave the erased values in the database's free space.
+    let mut progress = if is_new || is_erased && database.is_untouched(&selected.snapshot).unwrap_or(false) {
+        Progress::NeedsFullRestore { is_untouched: true }
+    } else {
+        standby.update(client, &goal.target, &selected, options, compares_all)?
     };
     let mut was_replaced = false;
-    if let Progress::NeedsFullRestore { replace } = progress {
-        was_replaced = replace && standby.saved.database.as_ref().is_some_and(|it| it.verified.is_some());
-        load(client, standby, goal, selected, replace)?;
+    if let Progress::NeedsFullRestore { is_untouched } = progress {
+        was_replaced = !is_untouched && standby.saved.database.as_ref().is_some_and(|it| it.verified.is_some());
+        if is_untouched && !is_new {
+            // The database stays unless the new snapshot can be restored.
+            drop(goal.prepare(client, selected, true)?);
+            standby.remove(client, &goal.target)?;
+            selected = goal.open(client)?;
+        }
+        load(client, standby, goal, selected, !is_untouched)?;
         // Only a delta restore holds the locks under which the state of the database can be taken.
         began = client.clock.monotonic();
         selected = goal.open(client)?;
@@ -262,7 +271,12 @@ fn load(
     let (restore, url) = (goal.prepare(client, selected, replace)?, client.redact(&goal.target.url));
     standby.saved.database = Some(Database { url: url.clone(), is_interrupted: true, ..Database::default() });
     standby.save()?;
-    let outcome = restore.run()?.outcome;
+    let takes_safety_copy = restore.takes_safety_copy();
+    let Restored { id, outcome, .. } = restore.run()?;
+    if takes_safety_copy {
+        let undo = store::undo_command(client, &goal.target, id);
+        client.warn(format!("the earlier contents of {url} are in a safety copy. To bring them all back: {undo}"));
+    }
     for it in outcome.findings.iter().filter(|it| replace || it.severity != Severity::Info) {
         client.warn(text::shown(&format!("{}: {}", it.subject, it.message)));
     }

@@ -8,17 +8,18 @@ use strongroom_agent_state::standby::StandbyTarget;
 use strongroom_backup::repair::partial::TargetState;
 use strongroom_connector::source::Finding;
 use strongroom_connector::target::RestoreOptions;
-use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_core::id::{RestoreId, SnapshotId, SourceId};
 use strongroom_core::time::WallTime;
 use strongroom_host::Home;
 use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::text;
 use strongroom_repository::decryptor::OpenSnapshot;
 
 use crate::installation::file_lock::{self, FileLock};
 use crate::installation::secret;
 use crate::protect::failover::{Options, target};
 use crate::read::reader::SelectedSnapshot;
-use crate::restore::standby::StandbyDatabase;
+use crate::restore::standby::{Outcome, StandbyDatabase};
 use crate::{Client, Location};
 
 const DIRECTORY: &str = "warm-standbys";
@@ -102,8 +103,9 @@ pub(in crate::protect::failover) enum Progress {
         was_modified: bool,
         findings: Vec<Finding>,
     },
-    /// A full restore must follow. It has to replace the database if that may hold somebody else's data.
-    NeedsFullRestore { replace: bool },
+    /// A full restore must follow. The database may be dropped first if it holds nobody else's data, and must be replaced
+    /// otherwise.
+    NeedsFullRestore { is_untouched: bool },
 }
 
 /// A source's warm standby on this host. Refreshes and takeovers exclude each other by its lock.
@@ -202,7 +204,7 @@ impl WarmStandby {
         self.save()
     }
 
-    /// Brings the database to a snapshot or a point by a delta restore, or else prepares it for a full restore. With
+    /// Brings the database to a snapshot or a point by a delta restore, unless a full restore is needed. With
     /// `compares_all`, its rows are read even if nobody has written to them.
     pub(in crate::protect::failover) fn update(
         &mut self,
@@ -213,43 +215,71 @@ impl WarmStandby {
         compares_all: bool,
     ) -> Result<Progress, Failure> {
         if !self.database(client, target, options).exists()? {
-            self.note(|it| it.verified = None)?;
-            return Ok(Progress::NeedsFullRestore { replace: false });
+            return Ok(Progress::NeedsFullRestore { is_untouched: true });
         }
         let mut was_interrupted = false;
         self.note(|it| was_interrupted = std::mem::replace(&mut it.is_interrupted, true))?;
-        let base = if compares_all { None } else { self.base(selected) };
-        let update = match self.database(client, target, options).update(selected, base.as_ref())? {
-            Ok(update) => update,
-            Err(reason) => {
-                client.observer.notice(&format!("The warm standby of {} is loaded again: {reason}", self.name));
-                let is_removed = self.remove_if_untouched(client, target, selected)?;
-                return Ok(Progress::NeedsFullRestore { replace: !is_removed });
+        let base = self.base(selected);
+        let mut outcome =
+            self.write(client, target, options, &selected.snapshot, base.as_ref().filter(|_| !compares_all))?;
+        let mut was_modified = false;
+        if let (Outcome::Modified, Some(base)) = (&outcome, &base) {
+            // Going back first leaves a safety copy of nothing but the other writer's changes.
+            was_modified = true;
+            outcome = self.write(client, target, options, base, None)?;
+            if matches!(outcome, Outcome::Updated(_)) {
+                outcome = self.write(client, target, options, &selected.snapshot, Some(base))?;
             }
-        };
-        let was_modified = update.was_modified && !was_interrupted;
-        if let Some(undo) = &update.undo {
-            let cause = if was_modified { "was modified" } else { "may have been modified" };
-            client.warn(format!("the warm standby of {} {cause}. To get those rows back: {undo}", self.name));
         }
-        let verified = update.state.map(|state| (selected.head().snapshot, state));
-        self.note(|it| (it.verified, it.is_interrupted) = (verified, false))?;
-        Ok(Progress::Verified { was_modified, findings: update.findings })
+        match outcome {
+            Outcome::Updated(update) => {
+                let was_modified = (was_modified || update.was_modified) && !was_interrupted;
+                Ok(Progress::Verified { was_modified, findings: update.findings })
+            }
+            Outcome::Modified => Ok(Progress::NeedsFullRestore { is_untouched: false }),
+            Outcome::NeedsFullRestore(reason) => {
+                client.observer.notice(&format!("The warm standby of {} must be loaded again: {reason}", self.name));
+                let is_untouched = self.database(client, target, options).is_untouched(&selected.snapshot)?;
+                Ok(Progress::NeedsFullRestore { is_untouched })
+            }
+        }
     }
 
-    /// Drops the database if it holds only what Strongroom has written. Returns whether it did.
-    pub(super) fn remove_if_untouched(
+    /// Runs one delta restore, and saves the state after it.
+    fn write(
         &mut self,
         client: &Client,
         target: &StandbyTarget,
-        selected: &SelectedSnapshot,
-    ) -> Result<bool, Failure> {
-        let database = self.database(client, target, RestoreOptions::default());
-        if !database.is_untouched(&selected.snapshot)? {
-            return Ok(false);
+        options: RestoreOptions,
+        snapshot: &OpenSnapshot,
+        base: Option<&OpenSnapshot>,
+    ) -> Result<Outcome, Failure> {
+        let outcome = self.database(client, target, options).update(&self.name, snapshot, base)?;
+        let Outcome::Updated(update) = &outcome else { return Ok(outcome) };
+        let (id, held) =
+            (snapshot.manifest.head().snapshot, self.saved.database.as_ref().and_then(|it| it.verified.as_ref()));
+        if let Some(restore) = update.saved {
+            let is_exact = held.is_some_and(|(held, _)| *held == id) && snapshot.point.is_none();
+            let also = if is_exact { "" } else { ", together with the rows of the snapshot that it held" };
+            let (name, undo) = (&self.name, undo_command(client, target, restore));
+            client.warn(format!(
+                "rows that others wrote to the warm standby of {name} were replaced. To bring them back{also}: {undo}"
+            ));
         }
-        database.remove()?;
-        self.note(|it| it.verified = None).map(|()| true)
+        let verified = update.state.clone().map(|state| (id, state));
+        self.note(|it| (it.verified, it.is_interrupted) = (verified, false))?;
+        Ok(outcome)
+    }
+
+    /// Drops the database.
+    pub(in crate::protect::failover) fn remove(
+        &mut self,
+        client: &Client,
+        target: &StandbyTarget,
+    ) -> Result<(), Failure> {
+        let next = "Close other users' sessions in that database, or let the standby's login end them.";
+        self.database(client, target, RestoreOptions::default()).remove().map_err(|failure| failure.advise(next))?;
+        self.note(|it| it.verified = None)
     }
 
     /// Ends the warm standby of a source that has moved to this host.
@@ -257,4 +287,13 @@ impl WarmStandby {
         super::reported::expect(client, self.saved.source, false)?;
         self.forget()
     }
+}
+
+/// The command that undoes a restore into a standby, with the options that the refresh had.
+pub(super) fn undo_command(client: &Client, target: &StandbyTarget, restore: RestoreId) -> String {
+    let identity = client.location.identity.as_ref().map(|it| it.display().to_string());
+    let options = [("--password-file", target.password_file.clone()), ("--identity", identity)];
+    let options = options.into_iter().filter_map(|(name, value)| Some(format!(" {name} {}", text::quoted(&value?))));
+    let (id, url) = (text::short(restore), text::quoted(&client.redact(&target.url)));
+    std::iter::once(format!("strongroom restore --undo {id} --to {url}")).chain(options).collect()
 }
