@@ -124,7 +124,9 @@ def revert(bench: Bench) -> None:
     count = bench.corpus.cis // 6
     ids = f"SELECT md5('ci ' || 6 * n)::uuid FROM generate_series(1, {count}) AS n"
     if bench.mariadb:
-        dashed = "insert(insert(insert(insert(md5(concat('ci ', 6 * seq)), 9, 0, '-'), 14, 0, '-'), 19, 0, '-'), 24, 0, '-')"
+        dashed = "md5(concat('ci ', 6 * seq))"
+        for position in (9, 14, 19, 24):
+            dashed = f"insert({dashed}, {position}, 0, '-')"
         update = f"UPDATE seq_1_to_{count} STRAIGHT_JOIN ci ON id = convert({dashed} USING ascii) SET owner = 'nobody'"
     else:
         update = f"UPDATE ci SET owner = 'nobody' WHERE id IN ({ids})"
@@ -162,7 +164,7 @@ def revert_all(bench: Bench) -> None:
 
 
 def _peer_restore(bench: Bench) -> Callable[[], float]:
-    """Dumps the live database. The result restores that dump with `pg_restore -j2` or `mariadb`, and returns seconds."""
+    """Dumps the live database. The result loads the dump with `pg_restore -j2` or `mariadb`, and returns seconds."""
     server = bench.mariadb
     if server is None:
         dump = DirectoryDump(bench.cluster, bench.directory)
@@ -210,7 +212,7 @@ def query(bench: Bench) -> None:
 
 
 def _fail_over(bench: Bench, standby: str) -> tuple[float, float]:
-    """Loses a region after a 1 % day. `standby` is cold, behind or current. Returns the RTO and the command's seconds."""
+    """Loses a region after a 1 % day. `standby` is cold, behind or current. Returns the RTO and the whole time."""
     directory = bench.directory / "hosts"
     directory.mkdir()
     hosts, access = Hosts(directory, bench.cluster.environment()), ["--identity", "bob", "--key"]

@@ -220,7 +220,13 @@ pub trait Load: Send + Sync {
         Ok(())
     }
 
-    /// Runs while the rows are read back: builds and checks what [`Self::after_data`] has left. It changes no rows.
+    /// Replaces [`Self::after_data`] for a caller that goes on with [`Self::beside_verification`].
+    #[doc(hidden)]
+    fn before_verification(&self) -> Result<Vec<Finding>, SourceError> {
+        self.after_data()
+    }
+
+    /// Runs while the rows are read back: builds and checks what [`Self::before_verification`] has left. It changes no rows.
     #[doc(hidden)]
     fn beside_verification(&self) -> Result<(), SourceError> {
         Ok(())

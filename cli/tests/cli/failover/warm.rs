@@ -107,6 +107,7 @@ fn a_warm_standby_obeys_erasures_and_residency_and_its_figures_are_used() {
     let has_guest = || std::fs::read(&file).map(|bytes| stands_in("Zenobia", &bytes)).ok();
     assert_eq!(has_guest(), Some(true));
 
+    back_up(&site, "cmdb");
     let measured = refresh(&site);
     let plan = site.daemons.json(&["failover", "plan", "--region", "here"]);
     assert_eq!(plan["sources"][0]["recovery_ms"], measured["rto_ms"]);

@@ -135,6 +135,13 @@ impl Load for PostgresLoad {
     }
 
     fn after_data(&self) -> Result<Vec<Finding>, SourceError> {
+        let mut notes = self.before_verification()?;
+        self.beside_verification()?;
+        notes.append(&mut self.runner.log().notes);
+        Ok(notes)
+    }
+
+    fn before_verification(&self) -> Result<Vec<Finding>, SourceError> {
         self.lanes.iter().for_each(|lane| *locked(lane) = None);
         post_data::build(self, &mut locked(&self.main))?;
         Ok(std::mem::take(&mut self.runner.log().notes))

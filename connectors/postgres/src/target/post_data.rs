@@ -90,7 +90,7 @@ pub(super) fn build(load: &PostgresLoad, main: &mut Session) -> Result<(), Sourc
     runner.run_all(main, &statements_of(load, is_unplaced))
 }
 
-/// Builds the deferred indexes, validates the foreign keys, and closes the pool. A second call does nothing.
+/// Builds the deferred indexes, validates the foreign keys, and closes the pool.
 pub(super) fn complete(load: &PostgresLoad, main: &mut Session) -> Result<(), SourceError> {
     let mut pool = locked(&load.pool);
     let indexes = load.schedule.after.iter().filter(|(_, statement)| load.deferred.has_index(statement));

@@ -63,7 +63,7 @@ impl Removal {
                  strongroom accept {id}@latest --with-earlier"
             ));
         }
-        if row.as_ref().is_some_and(crate::protect::failover::warm::reported::is_expected) {
+        if row.as_ref().is_some_and(super::standby::is_warm) {
             client.warn(format!(
                 "{name} has a warm standby. Its database stays on the standby's server, and gets no more refreshes or \
                  erasures: drop it there"

@@ -3,11 +3,23 @@
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::standby::StandbyTarget;
 use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_proto::operators::v1::SourceRow;
 
 use super::connection::Connection;
 use super::{NewSource, registration};
 use crate::Client;
 use crate::installation::stored_policy::KeyChange;
+
+/// The name of the drill as which the coordinator knows a warm standby.
+pub(crate) const WARM_DRILL: &str = "warm-standby";
+
+/// A warm standby has no deadline of its own: `status` compares it with the source's snapshots. This is the year 9000.
+pub(crate) const NO_DEADLINE_US: i64 = 221_845_392_000_000_000;
+
+/// Whether a source has a warm standby.
+pub(crate) fn is_warm(row: &SourceRow) -> bool {
+    row.drill_deadlines.get(WARM_DRILL) == Some(&NO_DEADLINE_US)
+}
 
 /// A validated target, and how it differs from the saved one.
 pub struct TargetChange {

@@ -251,7 +251,7 @@ where
 {
     let (written, mut checksums) = load_all(job, load, sketch)?;
     let is_masked = checksums.values().any(|loaded| !matches!(loaded, Loaded::Exact(_)));
-    let mut findings = load.after_data()?;
+    let mut findings = load.before_verification()?;
     let mut rejected = Vec::new();
     for class in job.view.classes() {
         let Some(is_rejected) = load.rejected(class.schema()) else { continue };

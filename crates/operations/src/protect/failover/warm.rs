@@ -13,4 +13,4 @@ pub(super) use store::{Progress, WarmStandby};
 pub use store::{SavedAccess, sources};
 
 /// The name and the kind of a warm standby among a source's drills.
-pub const NAME: &str = "warm-standby";
+pub const NAME: &str = crate::sources::standby::WARM_DRILL;

@@ -50,7 +50,7 @@ pub(super) fn gather_with(
     let topology = Topology::read(coordinator)?;
     let (mut sources, mut findings, is_room) = (Vec::new(), Vec::new(), !coordinator.has_scheduler());
     for mut row in coordinator.sources()?.into_values() {
-        let is_warm = warm::reported::is_expected(&row);
+        let is_warm = crate::sources::standby::is_warm(&row);
         row.drills.retain(|it| is_warm || it.kind != warm::NAME);
         findings.extend(super::warm_standby::finding(coordinator, &row, clock.wall())?);
         findings.extend(super::standby::finding(&row, &topology, &forecast));

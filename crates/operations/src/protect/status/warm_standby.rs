@@ -57,7 +57,7 @@ impl WarmStandbySeen {
 /// The finding about a source's warm standby, if it has one and something is wrong with it.
 #[doc(hidden)]
 pub fn finding(coordinator: &mut Coordinator, row: &SourceRow, now: WallTime) -> Result<Option<Finding>, Failure> {
-    if !reported::is_expected(row) || row.move_state.is_some() {
+    if !crate::sources::standby::is_warm(row) || row.move_state.is_some() {
         return Ok(None);
     }
     Ok(judge(rows::name(row), reported::newest(row), &newest_snapshots(coordinator, &row.source)?, now))

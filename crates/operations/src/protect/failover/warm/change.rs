@@ -60,7 +60,7 @@ impl WarmStandbyChange {
             let selected = goal.open(client)?;
             goal.prepare(client, selected, false)?;
         }
-        let was_on = reported::is_expected(&goal.row) && store::read(&folder, name).is_ok_and(|it| it.is_some());
+        let was_on = standby::is_warm(&goal.row) && store::read(&folder, name).is_ok_and(|it| it.is_some());
         Ok(Self { name: name.to_owned(), folder: Some(folder), source: Some(source), was_on, is_on: true })
     }
 
@@ -68,7 +68,7 @@ impl WarmStandbyChange {
     pub fn turn_off(client: &Client, name: &str) -> Result<Self, Failure> {
         let folder = client.agent_folder()?.filter(|it| store::sources(it.path()).iter().any(|it| it == name));
         let row = match Coordinator::look(client).and_then(|mut it| read_source(&mut it, name)) {
-            Ok((row, _)) => Some(row).filter(reported::is_expected),
+            Ok((row, _)) => Some(row).filter(standby::is_warm),
             Err(failure) if folder.is_none() => return Err(failure),
             // An operator who uses the database without a coordinator must be able to stop its refreshes.
             Err(failure) => {

@@ -147,7 +147,10 @@ pub fn refresh_if_due(client: &Client, folder: &AgentFolder, name: &str) -> Resu
         return Ok(None);
     }
     drop(goal);
-    WarmStandby::lock(folder, name)?.map_or(Ok(None), |standby| refresh(client, folder, standby))
+    // A command may have finished a refresh meanwhile.
+    let ended = |saved: &Saved| saved.attempted.as_ref().map(|it| it.ended);
+    let standby = WarmStandby::lock(folder, name)?.filter(|it| ended(&it.saved) == ended(&saved));
+    standby.map_or(Ok(None), |standby| refresh(client, folder, standby))
 }
 
 /// A removed source keeps its warm standby as it is, and an erased one loses it.

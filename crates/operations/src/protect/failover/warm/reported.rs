@@ -12,12 +12,10 @@ use strongroom_proto::operators::v1::{DrillResult, ExpectDrill, SourceRow};
 use super::NAME;
 use crate::Client;
 use crate::installation::coordinator::{Coordinator, rows};
+use crate::sources::standby;
 
 /// The failed check of a refresh that has corrected somebody else's writes. Other failures are named by their code.
 pub(crate) const MODIFIED: &str = "modified";
-
-/// A warm standby has no deadline of its own: `status` compares it with the source's snapshots. This is the year 9000.
-const NO_DEADLINE_US: i64 = 221_845_392_000_000_000;
 
 /// A verified refresh.
 pub(super) struct Refreshed {
@@ -27,14 +25,9 @@ pub(super) struct Refreshed {
     pub(super) failed: Option<&'static str>,
 }
 
-/// Whether a source has a warm standby.
-pub fn is_expected(row: &SourceRow) -> bool {
-    row.drill_deadlines.get(NAME) == Some(&NO_DEADLINE_US)
-}
-
 /// The last refresh of a source's warm standby.
 pub fn newest(row: &SourceRow) -> Option<&DrillResult> {
-    row.drills.iter().find(|it| it.kind == NAME && is_expected(row))
+    row.drills.iter().find(|it| it.kind == NAME && standby::is_warm(row))
 }
 
 /// The measured time in which a source's warm standby is brought up to date and verified, if its last refresh worked.
@@ -44,7 +37,7 @@ pub fn recovery_time(row: &SourceRow) -> Option<Duration> {
 
 /// Records that a source has a warm standby, or no longer has one.
 pub(super) fn expect(client: &Client, source: SourceId, is_expected: bool) -> Result<(), Failure> {
-    let deadline_wall_us = is_expected.then_some(NO_DEADLINE_US);
+    let deadline_wall_us = is_expected.then_some(standby::NO_DEADLINE_US);
     let command =
         Command::ExpectDrill(ExpectDrill { source: source.0.to_vec(), name: NAME.to_owned(), deadline_wall_us });
     Coordinator::open(client)?
