@@ -70,7 +70,7 @@ class PgBackRest:
         if not is_delta:
             shutil.rmtree(self._server.data)
             self._server.create_directories()
-        began, options = time.monotonic(), ["--type=immediate", "--target-action=promote", "--target-timeline=current"]
+        began, options = time.monotonic(), ["--type=immediate", "--target-action=promote"]
         self._run("restore", f"--set={label}", *options, *(["--delta"] if is_delta else []))
         self._server.start()
         while self._server.query(LIVE, "SELECT pg_is_in_recovery()") == "t":
