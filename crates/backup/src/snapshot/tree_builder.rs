@@ -46,3 +46,4 @@ pub use output::{NullOutput, Output, OutputError};
 pub use run::capture;
 pub(crate) use run::{Captured, capture_with, try_shortcuts};
 pub(crate) use shortcut::{Reading, Shortcut, Shortcuts};
+pub(crate) use sorter::{Merged, Sorted, Sorter};

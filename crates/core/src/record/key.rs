@@ -18,7 +18,7 @@
 
 use std::ops::Deref;
 
-use crate::codec::{Malformed, Reader, unzigzag};
+use crate::codec::{Malformed, Reader, put_varint, unzigzag, zigzag};
 use crate::id::RecordDigest;
 use crate::limits::KEY_BYTES_MAX;
 
@@ -94,6 +94,13 @@ impl KeyPlan {
         }
         let bytes = out.len() - start;
         if bytes > KEY_BYTES_MAX { Err(KeyError::TooLong { bytes }) } else { Ok(()) }
+    }
+
+    /// The kind and the bytes of each cell that a key was made from; `None` if one was NULL.
+    #[doc(hidden)]
+    pub fn decode(&self, key: &[u8]) -> Option<Vec<(CellKind, Vec<u8>)>> {
+        let mut reader = Reader::new(key, "key");
+        self.columns.iter().map(|(_, codec)| read_component(&mut reader, *codec).ok()).collect()
     }
 
     /// Whether the column is part of the key.
@@ -181,6 +188,40 @@ fn put_escaped(out: &mut Vec<u8>, tag: u8, mut bytes: &[u8]) {
     out.extend_from_slice(&[0, 0]);
 }
 
+/// The inverse of [`put_component`], for a value that is not NULL.
+fn read_component(reader: &mut Reader<'_>, codec: Codec) -> Result<(CellKind, Vec<u8>), Malformed> {
+    let (tag, is_dynamic, mut out) = (reader.u8()?, codec == Codec::Dynamic, Vec::new());
+    let mut sortable = || reader.u64().map(|bits| bits ^ 1 << 63);
+    match tag {
+        0x10 if is_dynamic => DynamicValue::Integer(sortable()?.cast_signed()).encode(&mut out),
+        0x10 => put_varint(&mut out, zigzag(sortable()?.cast_signed())),
+        0x18 => {
+            let bits = sortable()?;
+            let bits = if bits >> 63 == 1 { !bits | 1 << 63 } else { bits };
+            DynamicValue::Real(f64::from_bits(bits)).encode(&mut out);
+        }
+        0x20 => out.extend(reader.array::<16>()?),
+        0x28 => out.extend(sortable()?.to_be_bytes()),
+        0x29 => out.extend((reader.u32()? ^ 1 << 31).to_be_bytes()),
+        0x30 if is_dynamic => DynamicValue::Text(&read_escaped(reader)?).encode(&mut out),
+        0x31 if is_dynamic => DynamicValue::Blob(&read_escaped(reader)?).encode(&mut out),
+        0x30..=0x32 => out = read_escaped(reader)?,
+        _ => return Err(reader.malformed()),
+    }
+    Ok((if tag == 0x32 { CellKind::Text } else { CellKind::Canonical }, out))
+}
+
+fn read_escaped(reader: &mut Reader<'_>) -> Result<Vec<u8>, Malformed> {
+    let mut bytes = Vec::new();
+    loop {
+        let byte = reader.u8()?;
+        if byte == 0 && reader.u8()? == 0 {
+            return Ok(bytes);
+        }
+        bytes.push(byte);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -199,6 +240,36 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_key_gives_its_cells_back(integer: i64, real: f64, bytes: Vec<u8>, fixed: [u8; 16]) {
+            let encoded = |value: DynamicValue<'_>| {
+                let mut out = Vec::new();
+                value.encode(&mut out);
+                out
+            };
+            let number = encoded(DynamicValue::Integer(integer));
+            let values = [
+                (Codec::Integer, CellKind::Canonical, number[1..].to_vec()),
+                (Codec::Dynamic, CellKind::Canonical, number),
+                (Codec::Dynamic, CellKind::Canonical, encoded(DynamicValue::Real(real))),
+                (Codec::Dynamic, CellKind::Canonical, encoded(DynamicValue::Text(&bytes))),
+                (Codec::Dynamic, CellKind::Canonical, encoded(DynamicValue::Blob(&bytes))),
+                (Codec::Text, CellKind::Canonical, bytes.clone()),
+                (Codec::HexBytes, CellKind::Canonical, bytes.clone()),
+                (Codec::Date, CellKind::Text, bytes),
+                (Codec::Date, CellKind::Canonical, fixed[..4].to_vec()),
+                (Codec::Timestamp, CellKind::Canonical, fixed[..8].to_vec()),
+                (Codec::Uuid, CellKind::Canonical, fixed.to_vec()),
+            ];
+            let (mut key, column) = (Vec::new(), ColumnId(1));
+            for (codec, kind, bytes) in &values {
+                put_component(&mut key, *codec, Some(Cell { column, kind: *kind, bytes })).unwrap();
+            }
+            let plan = KeyPlan { columns: values.iter().map(|it| (column, it.0)).collect() };
+            prop_assert_eq!(plan.decode(&key), Some(values.into_iter().map(|it| (it.1, it.2)).collect()));
+            prop_assert_eq!(plan.decode(&[0x05]), None);
+        }
+
         #[test]
         fn text_keys_order_as_their_bytes(a: Vec<u8>, b: Vec<u8>, more_a: u8, more_b: u8) {
             let (mut ka, mut kb) = (escaped(&a), escaped(&b));

@@ -74,6 +74,7 @@ impl DeltaRestore<'_> {
         }
         let (view, whole) = (run.snapshot.view()?, self.to.target(client)?);
         let (target, outline) = (deltas_of(whole.as_ref())?, outline(&view, self.options)?);
+        let scratch = reader.spool(client)?;
         let job = DeltaJob {
             view: &view,
             outline: &outline,
@@ -81,6 +82,7 @@ impl DeltaRestore<'_> {
             profile: run.profile.as_ref(),
             findings: run.suspicion().into_iter().chain(reader.journal_hint(client, &run.snapshot)).collect(),
             readers: client.readers_or_default(self.readers),
+            spool: &scratch.spill_area(client)?,
             progress: &run.progress,
             tracker: None,
         };

@@ -93,6 +93,7 @@ impl StandbyDatabase<'_> {
         let (target, live, progress) = (self.to.target(client)?, self.to.live(client)?, Progress::default());
         let (target, outline) = (deltas_of(target.as_ref())?, outline(&view, self.options)?);
         let (tracker, profile) = (Tracker::new(self.state, base.as_ref()), current_profile_of(&view).attempt(failed)?);
+        let scratch = client.installation().agents.scratch(client)?;
         let job = DeltaJob {
             view: &view,
             outline: &outline,
@@ -100,6 +101,7 @@ impl StandbyDatabase<'_> {
             profile: profile.as_ref(),
             findings: Vec::new(),
             readers: client.readers_or_default(None),
+            spool: &scratch.spill_area(client)?,
             progress: &progress,
             tracker: Some(&tracker),
         };

@@ -320,6 +320,13 @@ impl Interval {
         }
         let mut total = 0;
         for class in differing.values() {
+            let [old, new] = step.sides(class.name());
+            let known = old.zip(new).and_then(|(old, new)| new.counted_changes(old.top().ok()?));
+            // Equal rows of a keyless class count as one change.
+            if known.is_some_and(|it| it.count > RECORDS_MAX) && KeyPlan::new(class.schema()).is_some() {
+                interval.unread.push(class.name().to_owned());
+                continue;
+            }
             let (mut changes, mut bytes) = (Vec::new(), total);
             let read = step.read(&class.rules, &mut |key, delta, authors| {
                 bytes += delta.bytes();

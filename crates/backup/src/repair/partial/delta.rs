@@ -1,20 +1,21 @@
 //! A delta restore: makes a whole database equal to a snapshot, by writing only the records that differ.
 //!
 //! ```text
-//!  snapshot ─► digests ─► checked off by the target's rows ─┬─► not checked off: wanted ─┬─► triples by key
-//!                                                           └─► left over: live ─────────┘
+//!  target's rows ─► sorted keys and digests ─► leaf ids ─► leaves that differ ─┬─► wanted ─┬─► triples by key
+//!                                                                              └─► live ───┘
 //! ```
 //!
 //! The comparison that decides runs while the tables are locked against other writers, and every written record is read
 //! back. So one pass over the target both plans the restore and verifies it. Only if triggers fire, which may write
 //! anywhere, is everything compared again before the commit.
 
-mod digests;
+mod budget;
+mod leaves;
 mod scan;
 mod tracking;
 
-use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::comparison::Difference;
@@ -23,19 +24,21 @@ use strongroom_connector::live::{Intent, LiveClass, LiveReference, LiveTarget};
 use strongroom_connector::row::{Row, Value};
 use strongroom_connector::source::{CaptureOptions, Finding};
 use strongroom_core::profile::{Profile, RebuildStep};
-use strongroom_core::record::{ClassSchema, ColumnId, KeyPlan, KeySpec};
+use strongroom_core::record::{ClassSchema, KeyPlan, KeySpec};
 
-use self::digests::Digests;
-use self::scan::{Budget, ClassCheck, Scan};
+use self::budget::Budget;
+use self::leaves::{Mismatch, Surplus, compare_class, spill_failure};
+use self::scan::{Scan, StoredClass};
 pub use self::tracking::{TargetState, Tracker};
 use super::error::PartialError;
 use super::keyless::{content, copy_key, label, lacks_key};
 use super::plan::{Base, OnConflict, Origin, Plan, PlannedClass, Policy, Triple};
 use super::request::{Gathered, Known, RestoreContext, RestoreRequest};
-use super::session::{CachedSession, RECORDS_MAX, ROW_BYTES_MAX};
+use super::session::{CachedSession, LOOKUPS_AT_ONCE, RECORDS_MAX, ROW_BYTES_MAX};
 use crate::snapshot::caveats;
 use crate::snapshot::profile::{OmittedColumns, rebuild_steps_of};
 use crate::snapshot::progress::Progress;
+use crate::snapshot::spill::SpillArea;
 use crate::snapshot::view::{ObjectStore, SnapshotView, compare};
 
 /// Starts each refusal that a full restore would not meet.
@@ -74,15 +77,12 @@ pub struct DeltaJob<'a, S> {
     pub findings: Vec<Finding>,
     /// Connections that read in parallel.
     pub readers: usize,
+    /// Where the target's keys are sorted.
+    pub spool: &'a Arc<SpillArea>,
     /// Counts the rows that are read.
     pub progress: &'a Progress,
     /// For a target that gets one delta restore after another.
     pub tracker: Option<&'a Tracker<'a, S>>,
-}
-
-struct StoredClass {
-    schema: ClassSchema,
-    omitted: Vec<ColumnId>,
 }
 
 /// The rows in which one class differs: those that only the snapshot has, and those that only the target has.
@@ -97,8 +97,6 @@ struct ClassDelta<'a> {
 pub struct FromDelta<'a, S> {
     job: DeltaJob<'a, S>,
     classes: Vec<StoredClass>,
-    /// For each class.
-    digests: OnceCell<Vec<Digests>>,
     /// The classes that the login can lock.
     writable: Vec<String>,
     context: RestoreContext,
@@ -108,7 +106,7 @@ impl<'a, S: ObjectStore> FromDelta<'a, S>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    /// Reads the snapshot's digests, so that the tables are locked for less time. `live` is the database of the job.
+    /// `live` is the database of the job.
     pub fn new(job: DeltaJob<'a, S>, live: &dyn LiveTarget) -> Result<Self, PartialError> {
         let mut session = live.connect()?;
         session.begin(Intent::Look, &[])?;
@@ -127,30 +125,7 @@ where
         let mut rebuild_steps = rebuild_steps_of(job.view)?;
         rebuild_steps.extend(job.target.refreshes(job.outline)?.into_iter().map(refresh));
         let context = RestoreContext { rebuild_steps, secrets, ..RestoreContext::default() };
-        let request = Self { job, classes, digests: OnceCell::new(), writable, context };
-        if !request.job.tracker.is_some_and(Tracker::has_base) {
-            request.digests()?;
-        }
-        Ok(request)
-    }
-
-    fn digests(&self) -> Result<&[Digests], PartialError> {
-        if let Some(digests) = self.digests.get() {
-            return Ok(digests);
-        }
-        let digests = Digests::read_all(self.job.view)?;
-        Ok(self.digests.get_or_init(|| digests))
-    }
-
-    fn checks(&self) -> Result<Vec<ClassCheck<'_>>, PartialError> {
-        let classes = self.classes.iter().zip(self.digests()?);
-        Ok(classes
-            .map(|(it, digests)| ClassCheck {
-                schema: &it.schema,
-                omitted: &it.omitted,
-                checklist: digests.checklist(),
-            })
-            .collect())
+        Ok(Self { job, classes, writable, context })
     }
 
     /// Whether the records of an earlier snapshot are the rows that a target with its contents returns.
@@ -187,17 +162,18 @@ where
 
     /// Compares all rows again in the transaction, because triggers may have written anywhere.
     fn check_side_effects(&self, session: &mut CachedSession<'_>) -> Result<(), PartialError> {
-        let ids = self.job.view.ids();
-        for check in self.checks()? {
-            if session.session.refusal(check.schema).is_some() {
+        let DeltaJob { view, spool, .. } = self.job;
+        for (class, stored) in self.classes.iter().zip(view.classes()) {
+            let schema = &class.schema;
+            if session.session.refusal(schema).is_some() {
                 continue;
             }
-            let altered = || PartialError::NotAsWritten { record: check.schema.name.clone() };
-            let mut live = (*session.class(&check.schema.name, Some(check.schema))?.ok_or_else(altered)?).clone();
+            let altered = || PartialError::NotAsWritten { record: schema.name.clone() };
+            let mut live = (*session.class(&schema.name, Some(schema))?.ok_or_else(altered)?).clone();
             live.schema.key = KeySpec::Keyless;
-            let mut has_surplus = false;
-            session.scan(&live, &mut |row| check.check_off(row, ids).map(|is_stored| has_surplus |= !is_stored))?;
-            if has_surplus || check.checklist.missing().count() > 0 {
+            let (sorted, budget) = (class.sort(view.ids(), spool, |it| session.scan(&live, it))?, Budget::default());
+            let found = compare_class(&stored, sorted.merge(spool).map_err(spill_failure)?, &budget)?;
+            if budget.is_exceeded() || !found.wanted.is_empty() || !found.surplus.is_empty() {
                 return Err(altered());
             }
         }
@@ -205,26 +181,26 @@ where
     }
 
     /// The classes that differ; `None` if that is more than one transaction may write.
-    fn compare_rows(&self) -> Result<Option<Vec<ClassDelta<'_>>>, PartialError> {
-        let DeltaJob { view, outline, target, readers, progress, .. } = self.job;
+    fn compare_rows(&self, session: &mut CachedSession<'_>) -> Result<Option<Vec<ClassDelta<'_>>>, PartialError> {
+        let DeltaJob { view, outline, target, readers, spool, progress, .. } = self.job;
         let earlier = outline.classes.iter().map(|it| (it.name.clone(), it.clone())).collect();
         let options = CaptureOptions { earlier, readers, records_only: false, is_comparison: true };
-        let (checks, budget, found) = (self.checks()?, Budget::default(), target.as_source(outline)?.open(&options)?);
-        let surplus =
-            Scan { view: found.as_ref(), checks: &checks, ids: view.ids(), budget: &budget, progress }.run(readers)?;
-        found.close()?;
-        let (mut deltas, mut count) = (Vec::new(), 0);
-        for (((class, stored), check), live) in self.classes.iter().zip(view.classes()).zip(&checks).zip(surplus) {
-            let missing = check.checklist.missing();
-            count += missing.count().max(live.len());
-            if budget.is_exceeded() || count > RECORDS_MAX {
-                return Ok(None);
-            }
-            let wanted = missing.rows(&stored, view.ids(), &|bytes| budget.admit(bytes))?;
-            if !wanted.is_empty() || !live.is_empty() {
-                deltas.push(ClassDelta { class, records: stored.entry().records, wanted, live });
-            }
+        let (budget, found, classes) = (&Budget::default(), target.as_source(outline)?.open(&options)?, &self.classes);
+        let scan = Scan { view: found.as_ref(), classes, ids: view.ids(), spool, readers, budget, progress };
+        let stored: Vec<_> = view.classes().collect();
+        let mut differing: Vec<_> = classes.iter().zip(&stored).zip(scan.compare(&stored)?).enumerate().collect();
+        differing.retain(|(_, (_, it))| !(budget.is_exceeded() || it.wanted.is_empty() && it.surplus.is_empty()));
+        let names = differing.iter().map(|(_, ((it, _), _))| (it.schema.name.as_str(), Some(&it.schema)));
+        session.describe(&names.collect::<Vec<_>>())?;
+        let mut deltas = Vec::new();
+        for (at, ((class, stored), Mismatch { wanted, surplus })) in differing {
+            let live = match look_up(session, &class.schema, &surplus, budget)? {
+                Some(rows) => rows,
+                None => scan.rows(at, &surplus)?,
+            };
+            deltas.push(ClassDelta { class, records: stored.entry().records, wanted, live });
         }
+        found.close()?;
         Ok((!budget.is_exceeded()).then_some(deltas))
     }
 
@@ -255,6 +231,35 @@ fn has_same_columns(snapshot: &ClassSchema, live: &LiveClass) -> bool {
         schema.columns.iter().map(|it| (it.id, (it.name.clone(), it.codec))).collect()
     };
     columns(snapshot) == columns(&live.schema)
+}
+
+/// Reads rows by their keys. Returns `None` if that does not find all of them.
+fn look_up(
+    session: &mut CachedSession<'_>,
+    schema: &ClassSchema,
+    surplus: &[Surplus],
+    budget: &Budget,
+) -> Result<Option<Vec<Row>>, PartialError> {
+    let is_usable =
+        |it: &LiveClass| it.unwritable.is_none() && it.schema.key == schema.key && has_same_columns(schema, it);
+    let live = session.class(&schema.name, Some(schema))?.filter(|it| is_usable(it));
+    let (live, plan) = (live.filter(|_| session.session.refusal(schema).is_none()), KeyPlan::new(schema));
+    let mut rows = Vec::new();
+    for chunk in surplus.chunks(LOOKUPS_AT_ONCE).take_while(|_| !budget.is_exceeded()) {
+        let values = |row: &Surplus| {
+            let cells = plan.as_ref()?.decode(row.key.as_ref()?)?;
+            Some(cells.into_iter().map(|(kind, bytes)| Value { kind, bytes }).collect())
+        };
+        let Some((live, keys)) = live.as_ref().zip(chunk.iter().map(values).collect::<Option<Vec<_>>>()) else {
+            return Ok(None);
+        };
+        let mut found = session.by_keys(live, &keys)?;
+        let Some(found) = chunk.iter().map(|it| found.remove(&**it.key.as_ref()?)).collect::<Option<Vec<_>>>() else {
+            return Ok(None);
+        };
+        rows.extend(found.into_iter().filter(|row| budget.admit(row.as_bytes().len())));
+    }
+    Ok(Some(rows))
 }
 
 /// Adds the records of a class that differs, or the reason why they can't be written.
@@ -362,7 +367,7 @@ where
         }
         let base = self.job.tracker.map(|it| it.read(session, &self.job, &self.writable)).transpose()?.flatten();
         let base = base.filter(|base| self.is_comparable(base));
-        let Some(deltas) = base.map_or_else(|| self.compare_rows(), |base| self.compare_snapshots(base))? else {
+        let Some(deltas) = base.map_or_else(|| self.compare_rows(session), |base| self.compare_snapshots(base))? else {
             return refused(too_many());
         };
         let findings = [self.job.findings.clone(), definitions.notes, self.left_alone()].concat();

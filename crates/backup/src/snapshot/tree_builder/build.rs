@@ -65,7 +65,7 @@ pub(super) struct Built {
     pub record_bytes: u64,
     /// The tag of its index file, if that could be written.
     pub index: Result<Option<IndexTag>, IndexError>,
-    /// Its changes, if they were wanted and fit.
+    /// Its changes, if they were wanted.
     pub known: Option<KnownChanges>,
 }
 
@@ -159,8 +159,7 @@ impl MergeSink for LeafCutter<'_, '_> {
     }
 
     fn change(&mut self, change: Change<'_>) {
-        self.known.iter_mut().for_each(|known| known.push(change));
-        self.known.take_if(|known| known.bytes() > self.known_bytes_max);
+        self.known.iter_mut().for_each(|known| known.push(change, self.known_bytes_max));
     }
 
     fn leaf(&mut self, leaf: &Rc<OldLeaf>) -> Result<(), BuildError> {

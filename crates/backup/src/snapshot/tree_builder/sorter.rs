@@ -37,7 +37,7 @@ struct Entry {
 }
 
 /// A lane's buffer.
-pub(super) struct Sorter {
+pub(crate) struct Sorter {
     buffer_bytes: usize,
     spool: Arc<SpillArea>,
     arena: Vec<u8>,
@@ -48,16 +48,21 @@ pub(super) struct Sorter {
 
 /// What comes out of sorters: the rows in runs, and what stands beside them.
 #[derive(Default)]
-pub(super) struct Sorted {
+pub(crate) struct Sorted {
     pub(super) runs: Vec<Run>,
     pub(super) beside: Beside,
 }
 
 impl Sorted {
     /// Takes in more rows of the same class.
-    pub(super) fn append(&mut self, other: Self) {
+    pub(crate) fn append(&mut self, other: Self) {
         self.runs.extend(other.runs);
         self.beside.append(other.beside);
+    }
+
+    /// The rows in key order, if they were taken without their contents.
+    pub(crate) fn merge(self, spool: &Arc<SpillArea>) -> Result<Merged, SpillError> {
+        Merged::new(self.runs, spool)
     }
 }
 
@@ -84,7 +89,7 @@ impl Drop for KeptRun {
 }
 
 impl Sorter {
-    pub(super) fn new(spool: Arc<SpillArea>) -> Self {
+    pub(crate) fn new(spool: Arc<SpillArea>) -> Self {
         Self {
             buffer_bytes: spool.buffer_bytes(),
             spool,
@@ -97,7 +102,7 @@ impl Sorter {
 
     /// Takes a row. Without `content`, only key, digest and version are kept.
     #[inline]
-    pub(super) fn push(
+    pub(crate) fn push(
         &mut self,
         row: &Encoded<'_>,
         version: Option<RowVersion>,
@@ -164,7 +169,7 @@ impl Sorter {
 
     /// Closes the run if the buffer is full.
     #[inline]
-    pub(super) fn settle(&mut self) -> Result<(), SpillError> {
+    pub(crate) fn settle(&mut self) -> Result<(), SpillError> {
         if self.is_full() {
             self.close_run()?;
         }
@@ -172,7 +177,7 @@ impl Sorter {
     }
 
     /// Ends the rows and gives the runs.
-    pub(super) fn finish(mut self) -> Result<Sorted, SpillError> {
+    pub(crate) fn finish(mut self) -> Result<Sorted, SpillError> {
         self.close_run()?;
         if let Some(spill) = self.beside.finish()? {
             self.sorted.beside.add(spill);
@@ -243,13 +248,13 @@ fn read_version(reader: &mut Reader<'_>) -> Result<Option<RowVersion>, Malformed
 
 /// One row that comes out of the sorter.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Row<'a> {
+pub(crate) struct Row<'a> {
     /// The key; the digest alone in keyless classes.
     pub key: &'a [u8],
     pub digest: RecordDigest,
     pub version: Option<RowVersion>,
     pub record: &'a [u8],
-    pub large: Large<'a>,
+    pub(super) large: Large<'a>,
 }
 
 /// The contents of a record's large values.
@@ -356,7 +361,7 @@ impl Ord for Head {
 }
 
 /// The rows of several runs in key order.
-pub(super) struct Merged {
+pub(crate) struct Merged {
     /// Boxed, because the heap moves its items for every row.
     heap: BinaryHeap<Box<Head>>,
 }
@@ -387,12 +392,12 @@ impl Merged {
     }
 
     /// The row at the front.
-    pub(super) fn peek(&self) -> Result<Option<Row<'_>>, SpillError> {
+    pub(crate) fn peek(&self) -> Result<Option<Row<'_>>, SpillError> {
         self.heap.peek().map(|head| head.row()).transpose().map_err(SpillError::Malformed)
     }
 
     /// Leaves the row at the front behind.
-    pub(super) fn advance(&mut self) -> Result<(), SpillError> {
+    pub(crate) fn advance(&mut self) -> Result<(), SpillError> {
         let Some(mut head) = self.heap.peek_mut() else { return Ok(()) };
         if !head.advance()? {
             std::collections::binary_heap::PeekMut::pop(head);

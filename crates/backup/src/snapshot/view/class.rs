@@ -10,8 +10,9 @@ use strongroom_core::digest::IdFunctions;
 use strongroom_core::id::{BlobId, RecordDigest};
 use strongroom_core::limits::TREE_LEVELS_MAX;
 use strongroom_core::manifest::ClassEntry;
-use strongroom_core::record::{Cells, ClassSchema};
+use strongroom_core::record::{Cells, ClassSchema, Key};
 use strongroom_core::tree::leaf::{Leaf, LeafContext};
+use strongroom_core::tree::node::Child;
 use strongroom_core::tree::params::{PartId, Top, TreeParams, class_root};
 use strongroom_core::tree::reader::TreeReader;
 
@@ -125,20 +126,31 @@ where
 
     /// The changes since an earlier tree, if they are at hand.
     pub(crate) fn known_changes(&self, earlier: Option<Top>) -> Option<&'a KnownChanges> {
+        self.counted_changes(earlier).filter(|it| it.is_complete())
+    }
+
+    /// The same, also if only their number is known.
+    pub(crate) fn counted_changes(&self, earlier: Option<Top>) -> Option<&'a KnownChanges> {
         let tops = [earlier, self.top().ok()?];
         self.known.iter().find(|it| it.tops == tops)
     }
 
     /// The leaves in key order.
     pub(crate) fn leaves(&self) -> Result<Vec<Top>, ViewError> {
+        Ok(self.keyed_leaves()?.into_iter().map(|(_, leaf)| leaf).collect())
+    }
+
+    /// The same, each with its first key. That is empty if the class has only one leaf.
+    pub(crate) fn keyed_leaves(&self) -> Result<Vec<(Key, Top)>, ViewError> {
         let unreadable = |error| ViewError::read::<S>(self.name(), error);
-        let mut parts: Vec<Top> = self.top()?.into_iter().collect();
+        let mut parts: Vec<_> = self.top()?.into_iter().map(|top| (Key::from_bytes(&[]), top)).collect();
         let reader = self.reader();
-        while parts.first().is_some_and(|part| part.level > 0 && part.level <= TREE_LEVELS_MAX) {
+        while parts.first().is_some_and(|(_, part)| part.level > 0 && part.level <= TREE_LEVELS_MAX) {
             let mut below = Vec::new();
-            for Top { level, id, records } in parts {
+            for (_, Top { level, id, records }) in parts {
                 let children = reader.children(level, id, records).map_err(unreadable)?;
-                below.extend(children.into_iter().map(|it| Top { level: level - 1, id: it.id, records: it.records }));
+                let child = |it: Child| (it.first_key, Top { level: level - 1, id: it.id, records: it.records });
+                below.extend(children.into_iter().map(child));
             }
             parts = below;
         }

@@ -12,13 +12,22 @@ use super::RecordChange;
 pub(crate) struct KnownChanges {
     /// The earlier and the later tree.
     pub(crate) tops: [Option<Top>; 2],
+    /// The number of changes, also of those that were not kept.
+    pub(crate) count: usize,
     kinds: Vec<RecordChange>,
     /// Two for each change: the record before and after it.
     records: Packed,
 }
 
 impl KnownChanges {
-    pub(crate) fn push(&mut self, change: Change<'_>) {
+    /// Once the changes exceed `bytes_max`, they are only counted.
+    pub(crate) fn push(&mut self, change: Change<'_>, bytes_max: usize) {
+        let was_complete = self.is_complete();
+        self.count += 1;
+        if !was_complete || self.bytes() > bytes_max {
+            (self.kinds, self.records) = Default::default();
+            return;
+        }
         let (kind, before, after) = match change {
             Change::Added(after) => (RecordChange::Added, &[][..], after),
             Change::Removed(before) => (RecordChange::Removed, before, &[][..]),
@@ -27,6 +36,10 @@ impl KnownChanges {
         self.kinds.push(kind);
         self.records.push(before);
         self.records.push(after);
+    }
+
+    pub(crate) const fn is_complete(&self) -> bool {
+        self.kinds.len() == self.count
     }
 
     pub(crate) fn bytes(&self) -> usize {

@@ -1,169 +1,197 @@
-//! Reads a whole target on several connections, and keeps the rows that the snapshot does not have.
+//! Reads a whole target on several connections, and compares each class as soon as its rows are read.
 
 use std::cmp::Reverse;
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use strongroom_connector::row::Row;
-use strongroom_connector::source::{ConsistentView, RowWriter, SourceError};
+use strongroom_connector::source::{ConsistentView, RowConsumer, RowWriter, SourceError};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::id::RecordDigest;
-use strongroom_core::record::{ClassSchema, ColumnId, Encoded};
-use strongroom_core::tree::leaf::Packed;
+use strongroom_core::record::{ClassSchema, ColumnId, Encoded, KeyPlan};
 
-use super::digests::Checklist;
-use crate::repair::partial::session::{RECORDS_MAX, ROW_BYTES_MAX, advance};
+use super::budget::Budget;
+use super::leaves::{Mismatch, Surplus, compare_class, spill_failure};
+use crate::repair::partial::error::PartialError;
+use crate::repair::partial::session::advance;
 use crate::snapshot::profile::omitted::without;
 use crate::snapshot::progress::Progress;
+use crate::snapshot::spill::SpillArea;
+use crate::snapshot::tree_builder::{Sorted, Sorter};
+use crate::snapshot::view::{ClassView, ObjectStore};
 
-/// Rows that are checked off together.
-const WAITING_ROWS: usize = 128;
+/// Rows between updates of the progress, and checks for cancellation.
+const PROGRESS_ROWS: usize = 1024;
 
-/// Rows without large values that wait to be checked off.
-#[derive(Default)]
-struct Waiting {
-    digests: Vec<RecordDigest>,
-    records: Packed,
-}
-
-/// A class of the snapshot that is being compared with the target.
-pub(super) struct ClassCheck<'a> {
-    pub(super) schema: &'a ClassSchema,
+/// A class of the snapshot.
+pub(super) struct StoredClass {
+    pub(super) schema: ClassSchema,
     /// The columns that are NULL in the snapshot because the profile omits them.
-    pub(super) omitted: &'a [ColumnId],
-    pub(super) checklist: Checklist<'a>,
+    pub(super) omitted: Vec<ColumnId>,
 }
 
-impl ClassCheck<'_> {
-    /// Checks a row of the target off. Returns false if the snapshot does not have it.
-    pub(super) fn check_off(&self, row: &Encoded<'_>, ids: &IdFunctions) -> Result<bool, SourceError> {
+impl StoredClass {
+    /// The digest that a row of the target would have in the snapshot.
+    fn digest(&self, row: &Encoded<'_>, ids: &IdFunctions) -> Result<RecordDigest, SourceError> {
         if self.omitted.is_empty() {
-            return Ok(self.checklist.check_off(row.digest));
+            return Ok(row.digest);
         }
-        let kept = without(row.record, self.omitted).map_err(|error| SourceError::Key(error.into()))?;
-        Ok(self.checklist.check_off(ids.record(&kept)))
-    }
-}
-
-/// Counts differing rows against the limits of one transaction.
-#[derive(Default)]
-pub(super) struct Budget {
-    bytes: AtomicUsize,
-    surplus_rows: AtomicUsize,
-}
-
-impl Budget {
-    /// Counts the bytes of a row. Returns whether it may be kept.
-    pub(super) fn admit(&self, bytes: usize) -> bool {
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        !self.is_exceeded()
+        Ok(ids.record(&without(row.record, &self.omitted).map_err(|error| SourceError::Key(error.into()))?))
     }
 
-    /// The same for a row that only the target has.
-    fn admit_surplus(&self, bytes: usize) -> bool {
-        self.surplus_rows.fetch_add(1, Ordering::Relaxed);
-        self.admit(bytes)
-    }
-
-    pub(super) fn is_exceeded(&self) -> bool {
-        self.bytes.load(Ordering::Relaxed) > ROW_BYTES_MAX || self.surplus_rows.load(Ordering::Relaxed) > RECORDS_MAX
+    /// Sorts the keys and digests of the rows that `read` returns.
+    pub(super) fn sort(
+        &self,
+        ids: &IdFunctions,
+        spool: &Arc<SpillArea>,
+        read: impl FnOnce(&mut RowConsumer<'_>) -> Result<(), PartialError>,
+    ) -> Result<Sorted, PartialError> {
+        let (mut sorter, plan) = (Sorter::new(Arc::clone(spool)), KeyPlan::new(&self.schema));
+        let (mut key, mut failure) = (Vec::new(), None);
+        let result = read(&mut |row| {
+            let digest = self.digest(row, ids)?;
+            key.clear();
+            match &plan {
+                Some(plan) => plan.key_of(row.record, &mut key).map_err(SourceError::Key)?,
+                None => key.extend_from_slice(digest.as_bytes()),
+            }
+            let pushed = sorter.push(&Encoded { key: &key, digest, ..*row }, None, false);
+            pushed.and_then(|()| sorter.settle()).map_err(|error| {
+                failure = Some(error);
+                SourceError::Stopped
+            })
+        });
+        failure.map(spill_failure).map_or(result, Err)?;
+        sorter.finish().map_err(spill_failure)
     }
 }
 
 /// One part of a class in the target.
 struct Task {
-    /// The position of its class among the checks, and in the view.
-    check: usize,
+    /// The position of its class in the snapshot, and in the view.
+    stored: usize,
     class: usize,
     part: usize,
-    bytes: u64,
+    class_bytes: u64,
 }
 
 /// A comparison of a view with the classes of a snapshot.
 pub(super) struct Scan<'a> {
     pub(super) view: &'a dyn ConsistentView,
-    pub(super) checks: &'a [ClassCheck<'a>],
+    pub(super) classes: &'a [StoredClass],
     pub(super) ids: &'a IdFunctions,
+    pub(super) spool: &'a Arc<SpillArea>,
+    pub(super) readers: usize,
     pub(super) budget: &'a Budget,
     pub(super) progress: &'a Progress,
 }
 
 impl Scan<'_> {
-    /// The rows that only the target has, for each check. They are incomplete if the budget is exceeded.
-    pub(super) fn run(&self, readers: usize) -> Result<Vec<Vec<Row>>, SourceError> {
-        let (tasks, next, has_failed) = (self.tasks(), AtomicUsize::new(0), AtomicBool::new(false));
-        let work = |lane: usize| {
-            let mut found = Vec::new();
-            while let Some(task) = tasks.get(next.fetch_add(1, Ordering::Relaxed)) {
-                if has_failed.load(Ordering::Relaxed) || self.budget.is_exceeded() {
-                    break;
-                }
-                let rows = self.read(lane, task).inspect_err(|_| has_failed.store(true, Ordering::Relaxed))?;
-                found.push((task.check, rows));
-            }
-            Ok::<_, SourceError>(found)
+    /// How each class differs. The result is incomplete if the budget is exceeded.
+    pub(super) fn compare<S: ObjectStore>(&self, stored: &[ClassView<'_, S>]) -> Result<Vec<Mismatch>, PartialError>
+    where
+        S::Error: std::error::Error + Send + Sync + 'static,
+    {
+        let (tasks, mut parts) = (self.tasks(), vec![0_usize; stored.len()]);
+        for task in &tasks {
+            parts.get_mut(task.stored).into_iter().for_each(|count| *count += 1);
+        }
+        let unfinished: Vec<_> = parts.into_iter().map(|count| Mutex::new((count, Sorted::default()))).collect();
+        let finish = |class: &ClassView<'_, S>, sorted: Sorted| {
+            compare_class(class, sorted.merge(self.spool).map_err(spill_failure)?, self.budget)
         };
-        let mut surplus = vec![Vec::new(); self.checks.len()];
-        std::thread::scope(|scope| {
-            let threads: Vec<_> = (0..readers).map(|lane| scope.spawn(move || work(lane))).collect();
-            for thread in threads {
-                for (check, mut rows) in thread.join().unwrap_or(Err(SourceError::Stopped))? {
-                    if let Some(all) = surplus.get_mut(check) {
-                        all.append(&mut rows);
-                    }
+        let finished = self.run(&tasks, |lane, task, class| {
+            let sorted = class.sort(self.ids, self.spool, |consume| self.read(lane, task, consume))?;
+            let complete = unfinished.get(task.stored).and_then(|state| {
+                let (parts_left, all) = &mut *state.lock().unwrap_or_else(PoisonError::into_inner);
+                all.append(sorted);
+                *parts_left -= 1;
+                (*parts_left == 0).then(|| std::mem::take(all))
+            });
+            stored.get(task.stored).zip(complete).map(|(class, all)| Ok((task.stored, finish(class, all)?))).transpose()
+        })?;
+        let mut finished: HashMap<usize, Mismatch> = finished.into_iter().flatten().collect();
+        // A class that the view lacks has no rows.
+        let of_class = |(at, class)| finished.remove(&at).map_or_else(|| finish(class, Sorted::default()), Ok);
+        stored.iter().enumerate().map(of_class).collect()
+    }
+
+    /// Reads a class again, for rows that can't be found by their keys.
+    pub(super) fn rows(&self, stored: usize, surplus: &[Surplus]) -> Result<Vec<Row>, PartialError> {
+        let mut copies: HashMap<RecordDigest, AtomicUsize> = HashMap::new();
+        for row in surplus {
+            *copies.entry(row.digest).or_default().get_mut() += 1;
+        }
+        let take = |left: &AtomicUsize| left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1));
+        let tasks: Vec<Task> = self.tasks().into_iter().filter(|task| task.stored == stored).collect();
+        let parts = self.run(&tasks, |lane, task, class| {
+            let mut rows = Vec::new();
+            self.read(lane, task, &mut |row| {
+                let is_surplus = copies.get(&class.digest(row, self.ids)?).is_some_and(|left| take(left).is_ok());
+                if is_surplus && self.budget.admit(row.record.len() + row.large_bytes.len()) {
+                    rows.push(Row::of_encoded(row).map_err(|error| SourceError::Key(error.into()))?);
                 }
+                Ok(())
+            })?;
+            Ok(rows)
+        })?;
+        let rows = parts.concat();
+        if rows.len() == surplus.len() || self.budget.is_exceeded() { Ok(rows) } else { Err(PartialError::Moved) }
+    }
+
+    /// Does the tasks on all connections, until one fails or the budget is exceeded.
+    fn run<T: Send>(
+        &self,
+        tasks: &[Task],
+        work: impl Fn(usize, &Task, &StoredClass) -> Result<T, PartialError> + Sync,
+    ) -> Result<Vec<T>, PartialError> {
+        let (next, has_failed) = (AtomicUsize::new(0), AtomicBool::new(false));
+        let read_lane = |lane: usize| {
+            std::iter::from_fn(|| tasks.get(next.fetch_add(1, Ordering::Relaxed)))
+                .take_while(|_| !has_failed.load(Ordering::Relaxed) && !self.budget.is_exceeded())
+                .filter_map(|task| Some(work(lane, task, self.classes.get(task.stored)?)))
+                .collect::<Result<Vec<T>, PartialError>>()
+                .inspect_err(|_| has_failed.store(true, Ordering::Relaxed))
+        };
+        std::thread::scope(|scope| {
+            let threads: Vec<_> = (0..self.readers).map(|lane| scope.spawn(move || read_lane(lane))).collect();
+            let mut all = Vec::new();
+            for thread in threads {
+                all.extend(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
             }
-            Ok(surplus)
+            Ok(all)
         })
     }
 
-    /// The parts to read, the largest first. A class that the view lacks has no rows.
+    /// The parts to read, those of the largest class first.
     fn tasks(&self) -> Vec<Task> {
+        let positions: HashMap<&str, usize> = self.classes.iter().map(|it| it.schema.name.as_str()).zip(0..).collect();
         let mut tasks = Vec::new();
         for (class, found) in self.view.classes().iter().enumerate().filter(|(_, it)| it.skipped.is_none()) {
-            let Some(check) = self.checks.iter().position(|it| it.schema.name == found.schema.name) else { continue };
-            let bytes = found.bytes_estimate / found.parts.max(1) as u64;
-            tasks.extend((0..found.parts).map(|part| Task { check, class, part, bytes }));
+            let Some(&stored) = positions.get(found.schema.name.as_str()) else { continue };
+            tasks.extend((0..found.parts).map(|part| Task { stored, class, part, class_bytes: found.bytes_estimate }));
         }
-        tasks.sort_by_key(|task| Reverse(task.bytes));
+        tasks.sort_by_key(|task| Reverse(task.class_bytes));
         tasks
     }
 
-    fn read(&self, lane: usize, task: &Task) -> Result<Vec<Row>, SourceError> {
-        let Some((check, class)) = self.checks.get(task.check).zip(self.view.classes().get(task.class)) else {
-            return Ok(Vec::new());
+    fn read(&self, lane: usize, task: &Task, consume: &mut RowConsumer<'_>) -> Result<(), PartialError> {
+        let Some(class) = self.view.classes().get(task.class) else { return Ok(()) };
+        let mut rows = 0_usize;
+        let mut counted = |row: &Encoded<'_>| {
+            rows += 1;
+            if rows.is_multiple_of(PROGRESS_ROWS) {
+                advance(self.progress, PROGRESS_ROWS)?;
+            }
+            consume(row)
         };
-        let (mut surplus, mut waiting) = (Vec::new(), Waiting::default());
-        let mut consume = |row: &Encoded<'_>| {
-            if row.large.is_empty() && check.omitted.is_empty() {
-                waiting.digests.push(row.digest);
-                waiting.records.push(row.record);
-                let is_full = waiting.digests.len() == WAITING_ROWS;
-                return if is_full { self.check_waiting(check, &mut waiting, &mut surplus) } else { Ok(()) };
-            }
-            if !check.check_off(row, self.ids)? && self.budget.admit_surplus(row.record.len() + row.large_bytes.len()) {
-                surplus.push(Row::of_encoded(row).map_err(|error| SourceError::Key(error.into()))?);
-            }
-            advance(self.progress, 1)
-        };
-        let mut writer = RowWriter::new(self.ids.clone(), &class.schema, &mut consume);
-        self.view.read(lane, task.class, task.part, &mut writer)?;
-        self.check_waiting(check, &mut waiting, &mut surplus)?;
-        Ok(surplus)
-    }
-
-    fn check_waiting(
-        &self,
-        check: &ClassCheck<'_>,
-        waiting: &mut Waiting,
-        surplus: &mut Vec<Row>,
-    ) -> Result<(), SourceError> {
-        check.checklist.prefetch(waiting.digests.iter().copied());
-        for (digest, record) in waiting.digests.iter().zip(waiting.records.iter()) {
-            if !check.checklist.check_off(*digest) && self.budget.admit_surplus(record.len()) {
-                surplus.push(Row::from_bytes(record).map_err(|error| SourceError::Key(error.into()))?);
-            }
-        }
-        waiting.records.clear();
-        advance(self.progress, waiting.digests.drain(..).count())
+        self.view.read(
+            lane,
+            task.class,
+            task.part,
+            &mut RowWriter::new(self.ids.clone(), &class.schema, &mut counted),
+        )?;
+        Ok(advance(self.progress, rows % PROGRESS_ROWS)?)
     }
 }

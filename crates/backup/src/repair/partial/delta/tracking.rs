@@ -102,10 +102,6 @@ where
         self.current.borrow().clone()
     }
 
-    pub(super) const fn has_base(&self) -> bool {
-        self.base.is_some()
-    }
-
     /// Reads the state of the locked tables. Returns the snapshot that they are known to equal, if there is one.
     pub(super) fn read(
         &self,
