@@ -160,6 +160,7 @@ require_for_part() {
         gate)
             require_python_packages required "$CACHE/linters" scripts/linters.txt
             require_cargo_tool deny "$DENY_VERSION" "$DENY_WHEELS"
+            require_mysql "$TOPOLOGY_MYSQL_VERSION"
             ;;
         postgresql | image) for version in $POSTGRESQL_VERSIONS; do require_postgresql "$version"; done ;;
         mysql) require_other_mysql_servers ;;
@@ -233,6 +234,7 @@ require_system_packages() {
     has chromium || missing+=(chromium)
     has npm || missing+=(npm)
     [[ -x /usr/sbin/pgbouncer ]] || missing+=(pgbouncer)
+    [[ -d /usr/share/i18n/locales ]] || missing+=(locales)
     if is_chosen gate || is_chosen slow; then
         { php --ri dom && php --ri mbstring; } >/dev/null 2>&1 || missing+=(php-cli php-xml php-mbstring)
     fi

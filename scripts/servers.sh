@@ -156,6 +156,8 @@ use_current_servers() {
         export STRONGROOM_MYSQL_SERVERS=$directory
         [[ $directory == /usr ]] || PATH=$directory/bin:$directory/sbin:$PATH
     fi
+    directory=$CACHE/mysql-$TOPOLOGY_MYSQL_VERSION
+    [[ ! -x $directory/bin/mysqld ]] || export STRONGROOM_MYSQL_SANDBOX=${STRONGROOM_MYSQL_SANDBOX:-$directory}
     note_servers "${STRONGROOM_PG_SERVERS:-${STRONGROOM_PG_BIN:+$STRONGROOM_PG_BIN/..}}"
     note_servers "${STRONGROOM_MYSQL_SERVERS-}"
 }

@@ -47,6 +47,8 @@ impl Source for DumpSource {
         let mut metadata = view.facts().clone();
         let position = [(FILE_KEY, self.dump.file.clone()), ("imported_at", self.now.to_rfc3339())];
         metadata.position = position.map(|(name, value)| (name.to_owned(), value)).into();
+        // A dump that is stored again brings the findings of its first capture.
+        metadata.findings.retain(|it| !self.dump.findings.contains(it));
         metadata.findings.extend_from_slice(&self.dump.findings);
         Ok(Box::new(DumpView { view, metadata }))
     }

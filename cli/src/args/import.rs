@@ -13,16 +13,19 @@ const NEW_SOURCE: &str = "Options for a new source";
 /// `import`.
 #[derive(Debug, Args)]
 pub(crate) struct Import {
-    /// Dumps of one database, plain or compressed, in any order
+    /// SQL files or `pg_dump` archives, plain, compressed or in zip or tar archives, in any order
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// Source for these dumps; it is created if it is new, and can't be a live source
     #[arg(long, value_name = "NAME")]
     pub(crate) source: String,
+    /// The database to take from files that have several, such as those of `--all-databases` or `pg_dumpall`
+    #[arg(long, value_name = "NAME")]
+    pub(crate) database: Option<String>,
     /// When the dump was made; for a single file
     #[arg(long, value_name = "TIME", conflicts_with = "date_from")]
     pub(crate) taken: Option<String>,
-    /// Where each file's date comes from [default: the dump, or else its name]
+    /// Where each file's date comes from [default: the dump, or else its name or its directory's]
     #[arg(long, value_name = "dump|name|mtime", value_parser = date_origin)]
     pub(crate) date_from: Option<DateOrigin>,
     /// Directory for the temporary database server; the agent must be able to reach it
@@ -49,6 +52,9 @@ pub(crate) struct Import {
     /// With a cluster: the keyring from `key create`, whose public keys encrypt the snapshots
     #[arg(long, value_name = "FILE", env = "STRONGROOM_KEYRING", help_heading = NEW_SOURCE)]
     pub(crate) keyring: Option<PathBuf>,
+    /// Key file or key provider; needed to add a dump that is older than the source's newest [default: the room's]
+    #[arg(long, value_name = "FILE|URL", env = "STRONGROOM_KEY")]
+    pub(crate) key: Option<PathBuf>,
     /// The agent on this host.
     #[command(flatten)]
     pub(crate) keeper: Keeper,

@@ -14,7 +14,8 @@ use crate::render::table::Table;
 use crate::render::{Output, text, values};
 
 pub(super) fn run(options: &args::import::Import, app: &App) -> Result<Exit, Failure> {
-    let (app, output) = (&app.at(&options.asked.cluster).with_agent(&options.keeper), &app.output);
+    let output = &app.output;
+    let app = &app.at(&options.asked.cluster).with_agent(&options.keeper).with_key(options.key.as_ref());
     let request = ImportRequest {
         files: &options.files,
         source: &options.source,
@@ -31,7 +32,7 @@ pub(super) fn run(options: &args::import::Import, app: &App) -> Result<Exit, Fai
             ..Terms::default()
         },
     };
-    let import = Import::plan(app, &request)?;
+    let import = Import::plan_with(app, &request, options.database.as_deref())?;
     if show_plan(output, &import.report) > 0 && !options.asked.plan && !options.yes {
         confirm("Import anyway?", "retention would forget some of the snapshots", "nothing was imported")?;
     }

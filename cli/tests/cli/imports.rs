@@ -1,5 +1,6 @@
-//! `import`, on the files of the real dump tools.
+//! `import`, on the files of the real dump tools, and on scripts in the forms of other programs.
 
+mod batches;
 mod mysql;
 mod postgres;
 mod slow;
@@ -42,6 +43,22 @@ fn compress(place: &Place, file: &str, program: &str) -> u64 {
     output.stdout.len() as u64
 }
 
+fn write(place: &Place, file: &str, contents: impl AsRef<[u8]>) {
+    std::fs::create_dir_all(place.path(file).parent().unwrap()).unwrap();
+    std::fs::write(place.path(file), contents).unwrap();
+}
+
+/// Runs a shell script that prepares files.
+fn shell(place: &Place, script: &str) {
+    assert!(Command::new("sh").args(["-ec", script]).current_dir(place.path("")).status().unwrap().success());
+}
+
+/// The rows of the class `device`, on one line.
+fn devices(place: &Place, snapshot: &str) -> String {
+    let csv = run(place, &format!("export {snapshot} --format csv --class device")).done().out;
+    csv.lines().skip(1).collect::<Vec<_>>().join(" ")
+}
+
 fn edit(place: &Place, file: &str, from: &str, to: &str) {
     let text = std::fs::read_to_string(place.path(file)).unwrap();
     assert!(text.contains(from), "{text}");
@@ -61,11 +78,14 @@ fn check_history(cluster: &Cluster, place: &Place, [agent, key]: [&str; 2], comm
     run(&format!("{import} --jurisdictions JP")).ended_with(21);
     assert_prints(&run(&import).done(), &["Retention would forget 0", "Imported 2 dumps into old"]);
     assert_prints(&run(&import).done(), &["already imported", "Imported 0 dumps"]);
-    let older = format!("import b-20210305T0200Z.sql --taken 2020-01-01 --source old {agent}");
-    assert_prints(&run(&older).ended_with(2), &["is not newer than the newest snapshot of old"]);
+    let older = format!("import b-20210305T0200Z.sql --taken 2021-09-01T00:00Z --source old {agent} {key}");
+    assert_prints(&run(&older).done(), &["1 later dump of old must be stored again", "Imported 1 dump"]);
+    assert_prints(&run(&import).done(), &["Imported 0 dumps"]);
 
     let listed = json(run("snapshots old --json"));
-    for (at, date) in ["2021-03-05T02:00", "2022-03-05T02:00"].into_iter().enumerate() {
+    assert_eq!(listed.as_array().unwrap().len(), 3);
+    assert_prints(&run(&format!("show old@latest {key}")).done(), &["a-20220305T0200Z.sql"]);
+    for (at, date) in ["2021-03-05T02:00", "2021-09-01T00:00", "2022-03-05T02:00"].into_iter().enumerate() {
         assert!(
             listed[at]["started"].as_str().unwrap().starts_with(date) && listed[at]["imported"] == true,
             "{listed}"

@@ -182,3 +182,31 @@ fn mariadb_shows_every_row_to_a_login_that_only_reads() {
     let write = "SELECT 1; SET SESSION TRANSACTION READ WRITE; DELETE FROM ci";
     assert_prints(&query(&place, &[write]).ended_with(2), &["denied"]);
 }
+
+#[test]
+fn mariadb_answers_with_the_case_rules_and_settings_of_the_source() {
+    let found = installations("mariadb_answers_with_the_case_rules").into_iter().find(Installation::is_mariadb);
+    let Some(server) = found.map(|it| it.start_with_lower_case_names()) else { return };
+    let script = "SET GLOBAL sql_mode = 'PIPES_AS_CONCAT', div_precision_increment = 1, time_zone = '+02:00';
+        CREATE TABLE Ci (id int PRIMARY KEY); INSERT INTO Ci VALUES (1)";
+    let (place, sql) = (Protected::new(&server, script).place, "SELECT 'a' || id / 3 FROM CI");
+    let (found, notes) = number(&place, sql);
+    assert_eq!(found, server.query("cmdb", sql).trim());
+    assert!(notes.contains("the source uses +02:00"), "{notes}");
+}
+
+#[test]
+fn postgres_sorts_by_a_locale_that_the_host_has_not_generated() {
+    let test = "postgres_sorts_by_a_locale";
+    if !std::path::Path::new("/usr/share/i18n/locales/sv_SE").exists() {
+        return strongroom_testkit::not_run::not_run(test, "the definitions of locales: install the package locales");
+    }
+    let (place, Some(_)) = (Place::empty(), clusters(test).into_iter().next()) else { return };
+    let script = "CREATE DATABASE cmdb WITH LOCALE = 'sv_SE.UTF-8';\n\\connect cmdb
+        CREATE TABLE site (name text); INSERT INTO site VALUES ('Öland'), ('Zürich'), ('arvika'), ('Åre');";
+    std::fs::write(place.path("2024-03-05.sql"), script).unwrap();
+    place.run(&["init"]).done();
+    place.run(&["import", "2024-03-05.sql", "--source", "cmdb"]).done();
+    let (found, notes) = number(&place, "SELECT string_agg(lower(name), ' ' ORDER BY name) FROM site");
+    assert!(found == "arvika zürich åre öland" && !notes.contains("warning"), "{found} {notes}");
+}

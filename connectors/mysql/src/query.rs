@@ -1,14 +1,18 @@
 //! Read-only SQL on a sandbox, under a login that may only select.
 
+use std::collections::BTreeMap;
+
 use mysql_async::consts::ColumnType;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Column, Row, Value};
-use strongroom_connector::sandbox::query::{QuerySession, ResultSet, rejected, value_text};
-use strongroom_connector::source::SourceError;
+use strongroom_connector::sandbox::query::{QuerySession, ResultSet, rejected, value_text, zone_warning};
+use strongroom_connector::source::{SourceError, SourceMetadata};
 
 use crate::endpoint::Endpoint;
 use crate::failure::Side;
+use crate::quote;
 use crate::sandbox::create_named_login;
+use crate::server::Server;
 use crate::session::Session;
 
 const LOGIN: &str = "strongroom_query";
@@ -16,7 +20,61 @@ const LOGIN: &str = "strongroom_query";
 /// The character set of binary strings, and also of numbers and times.
 const BINARY: u16 = 63;
 
+/// Whether table names ignore case. It is fixed when a server's directory is created.
+pub(crate) const CASE_SETTING: &str = "lower_case_table_names";
+
+/// The subject of the finding of a dump that was loaded into the other product.
+pub(crate) const IMPORTED_DEFINITIONS: &str = "definitions";
+
+/// The settings that change what an expression returns, and that a session can set.
+const SESSION_SETTINGS: [&str; 5] =
+    ["sql_mode", "div_precision_increment", "group_concat_max_len", "default_week_format", "lc_time_names"];
+
 struct Reader(Session);
+
+/// The server's settings that a snapshot records for its queries.
+pub(crate) fn source_settings(session: &mut Session) -> Result<BTreeMap<String, String>, SourceError> {
+    Ok(session.variables(&[&SESSION_SETTINGS[..], &[CASE_SETTING, "time_zone", "system_time_zone"]].concat())?)
+}
+
+/// Applies the source's settings, and returns the differences that remain.
+pub(crate) fn match_source(
+    source: &SourceMetadata,
+    session: &mut dyn QuerySession,
+) -> Result<Vec<String>, SourceError> {
+    let version = session.run("SELECT VERSION()")?.pop().and_then(|mut it| it.rows.pop()?.pop()?);
+    let (own, other) = (Server::new(&version.unwrap_or_default()), Server::new(&source.engine_version));
+    let mut warnings = Vec::from_iter((own.is_mariadb != other.is_mariadb).then(|| {
+        format!(
+            "the snapshot is of {}, but the sandbox is {}: JSON values and text may sort and compare differently, and \
+             some functions differ. Put the directory of that server on PATH; under root, the user nobody must be \
+             able to run it",
+            other.name(),
+            own.name()
+        )
+    }));
+    let imported = source.findings.iter().filter(|it| it.subject == IMPORTED_DEFINITIONS || it.subject == "collations");
+    warnings.extend(imported.map(|it| format!("the imported dump's {}: {}", it.subject, it.message)));
+    for (name, value) in SESSION_SETTINGS.iter().filter_map(|name| source.settings.get_key_value(*name)) {
+        let set = |value: &str| {
+            let value = value.parse::<u64>().map_or_else(|_| quote::text(value), |number| number.to_string());
+            format!("SET SESSION {name} = {value}")
+        };
+        // This mode changes no answer. It only rejects queries.
+        let mut items: Vec<&str> = value.split(',').filter(|it| *it != "ONLY_FULL_GROUP_BY").collect();
+        items.retain(|it| session.run(&set(it)).is_ok());
+        if session.run(&set(&items.join(","))).is_err() {
+            warnings.push(format!("the sandbox does not accept the source's {name} = {value}"));
+        }
+    }
+    if source.settings.get(CASE_SETTING).is_some_and(|it| it == "2") {
+        warnings.push("the source ignores the case of table names, but the sandbox does not".to_owned());
+    }
+    let zone =
+        source.settings.get("time_zone").filter(|it| *it != "SYSTEM").or(source.settings.get("system_time_zone"));
+    warnings.extend(zone.and_then(|zone| zone_warning(zone, "SET time_zone = '+01:00', with the source's offset")));
+    Ok(warnings)
+}
 
 pub(crate) fn open(admin_url: &str) -> Result<Box<dyn QuerySession>, SourceError> {
     let url = create_named_login(admin_url, LOGIN)?;
@@ -43,7 +101,7 @@ impl QuerySession for Reader {
             // This reports the error of a later statement.
             reply.drop_result().await.map(|()| results)
         });
-        results.or_else(|failure| Err(rejected("MariaDB", failure.reason()?)))
+        results.or_else(|failure| Err(rejected(&self.0.server.name(), failure.reason()?)))
     }
 }
 

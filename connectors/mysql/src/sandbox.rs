@@ -1,7 +1,9 @@
-//! Throwaway MariaDB servers for drills. They listen on a Unix socket in a private directory only.
+//! Throwaway MariaDB and MySQL servers. They listen on a Unix socket in a private directory only.
+
+mod installation;
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -9,12 +11,14 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use strongroom_connector::ConnectOptions;
 use strongroom_connector::comparison::Difference;
 use strongroom_connector::sandbox::query::QuerySession;
-use strongroom_connector::sandbox::{SandboxRequest, Sandboxes, Scratch, StopSignal, failed};
-use strongroom_connector::source::{Finding, SourceError};
+use strongroom_connector::sandbox::{SandboxRequest, Sandboxes, Scratch, StopSignal};
+use strongroom_connector::source::{Finding, SourceError, SourceMetadata};
 use strongroom_connector::target::PRIVILEGES;
 
+use self::installation::Installation;
 use crate::endpoint::Endpoint;
 use crate::failure::Side;
+use crate::query::CASE_SETTING;
 use crate::quote;
 use crate::session::Session;
 
@@ -22,26 +26,35 @@ use crate::session::Session;
 const SETTINGS: [&str; 4] =
     ["--skip-networking", "--event-scheduler=OFF", "--max-allowed-packet=1G", "--innodb-buffer-pool-size=512M"];
 
+const MYSQL_SETTINGS: [&str; 3] = ["--loose-mysqlx=OFF", "--skip-log-bin", "--secure-file-priv=NULL"];
+
 pub(crate) struct MysqlSandboxes;
 
 impl Sandboxes for MysqlSandboxes {
     fn describe(&self, request: &SandboxRequest<'_>) -> Result<String, SourceError> {
-        program("mariadb-install-db", request).and(program("mariadbd", request))?;
-        Ok("a temporary MariaDB server".to_owned())
+        let product = if Installation::find(request)?.installer.is_some() { "MariaDB" } else { "MySQL" };
+        Ok(format!("a temporary {product} server"))
     }
 
     fn start(&self, request: &SandboxRequest<'_>, scratch: &mut Scratch) -> Result<String, SourceError> {
         let (data, socket) = (option("--datadir=", &scratch.path().join("data")), scratch.path().join("mysql.sock"));
-        let mut install = Command::new(program("mariadb-install-db", request)?);
-        install.arg("--no-defaults").arg(&data);
-        scratch.run(install.args(["--auth-root-authentication-method=normal", "--skip-test-db", "--force"]))?;
+        let Installation { server, installer } = Installation::find(request)?;
+        let is_folded = request.metadata.settings.get(CASE_SETTING).is_some_and(|it| it == "1");
+        let case = is_folded.then_some("--lower-case-table-names=1");
+        let mut install = Command::new(installer.as_ref().unwrap_or(&server));
+        install.arg("--no-defaults").arg(&data).args(case);
+        scratch.run(match installer {
+            Some(_) => install.args(["--auth-root-authentication-method=normal", "--skip-test-db", "--force"]),
+            None => install.args(["--initialize-insecure", "--innodb-doublewrite=OFF"]),
+        })?;
         let encoded = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
         let (database, path) = (encoded(&request.metadata.database), encoded(&socket.to_string_lossy()));
         // Neither the operator's option file nor MYSQL_PWD applies to this server.
         let url = format!("mysql://root@localhost/{database}?socket={path}&password=&defaults-file=/dev/null");
         let endpoint = Endpoint::parse(&url, None)?;
-        let mut server = Command::new(program("mariadbd", request)?);
-        server.arg("--no-defaults").arg(data).arg(option("--socket=", &socket)).args(SETTINGS);
+        let mut server = Command::new(server);
+        server.arg("--no-defaults").arg(data).arg(option("--socket=", &socket)).args(SETTINGS).args(case);
+        server.args(MYSQL_SETTINGS.iter().filter(|_| installer.is_none()));
         let is_ready = || socket.exists() && Session::open_server(&endpoint, Side::Target).is_ok();
         scratch.serve(&mut server, StopSignal::Kill, is_ready)?;
         Ok(url)
@@ -62,6 +75,14 @@ impl Sandboxes for MysqlSandboxes {
 
     fn read_only_session(&self, url: &str) -> Result<Box<dyn QuerySession>, SourceError> {
         crate::query::open(url)
+    }
+
+    fn match_source(
+        &self,
+        source: &SourceMetadata,
+        session: &mut dyn QuerySession,
+    ) -> Result<Vec<String>, SourceError> {
+        crate::query::match_source(source, session)
     }
 
     fn query(
@@ -97,21 +118,4 @@ fn option(name: &str, path: &Path) -> OsString {
     let mut option = OsString::from(name);
     option.push(path);
     option
-}
-
-/// A program in the given directory or its sibling `sbin`; otherwise on the search path, or where packages put it.
-fn program(name: &str, request: &SandboxRequest<'_>) -> Result<PathBuf, SourceError> {
-    let searched = || {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        std::env::split_paths(&path).chain(["/usr/bin", "/usr/sbin", "/usr/libexec"].map(PathBuf::from)).collect()
-    };
-    let directories: Vec<PathBuf> =
-        request.programs.map_or_else(searched, |it| vec![it.to_owned(), it.join("../sbin")]);
-    directories.iter().map(|directory| directory.join(name)).find(|path| path.is_file()).ok_or_else(|| {
-        let place = request.programs.map_or_else(|| "this host".to_owned(), |it| it.display().to_string());
-        failed(place, format!("has no program {name}")).advise(
-            "Install the package mariadb-server, name its bin directory with `programs` in a playbook, or give a \
-             database on another server with --to URL.",
-        )
-    })
 }

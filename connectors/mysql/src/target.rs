@@ -22,7 +22,7 @@ mod readiness;
 mod references;
 mod survey;
 mod swap;
-mod tables;
+pub(crate) mod tables;
 
 use strongroom_connector::delta::DeltaTarget;
 use strongroom_connector::source::{Finding, SourceError};

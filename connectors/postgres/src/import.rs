@@ -1,28 +1,33 @@
-//! Reads the files of `pg_dump`. `pg_restore` turns an archive into a script, without connecting to anything.
+//! Reads SQL scripts for PostgreSQL, and the archives of `pg_dump`. `pg_restore` turns an archive into a script, without
+//! connecting to anything.
 
 mod load;
 mod script;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
+use strongroom_connector::dump::survey::{Databases, UNNAMED, dated_line, no_tables, repeated, unfinished, unproven};
 use strongroom_connector::dump::{
-    DumpFile, DumpHeader, DumpLoader, Lines, LoadedDump, PLACEHOLDER_DATABASE, several_databases,
+    DumpFile, DumpHeader, DumpLoader, Lines, LoadedDump, PLACEHOLDER_DATABASE, truncated, unusable,
 };
 use strongroom_connector::source::SourceError;
 
-use self::script::{Item, Script};
+use self::script::{Item, Script, first_name, head};
 use crate::sandbox::pg_restore;
 
-/// A plain dump does not name its database.
-const DATABASE: &str = "imported";
+/// The start of the first and the last comment of `pg_dump` and `pg_dumpall`.
 const TITLE: &str = "-- PostgreSQL database ";
+/// The key under which a header's position names the selected database. The sandbox's own has another name, because the
+/// selected one may be `postgres`.
+const SELECTED: &str = "database";
 
 pub(crate) struct PostgresDumps;
 
 impl DumpLoader for PostgresDumps {
     fn recognises(&self, file: &DumpFile) -> bool {
-        archive_format(file).is_some() || String::from_utf8_lossy(&file.head).lines().any(|it| it.starts_with(TITLE))
+        archive_format(file).is_some() || file.mentions(&["postgres", "pg_catalog", "\\connect", "nextval('"])
     }
 
     fn placeholder_url(&self) -> String {
@@ -30,28 +35,23 @@ impl DumpLoader for PostgresDumps {
     }
 
     fn inspect(&self, file: &DumpFile) -> Result<DumpHeader, SourceError> {
-        let mut header = DumpHeader { written: archive_time(file)?, ..DumpHeader::default() };
-        DATABASE.clone_into(&mut header.metadata.database);
-        let (mut script, mut titles) = (script(file)?, 0);
+        let (mut survey, mut script) = (Survey::default(), script(file)?);
+        survey.header.written = archive_time(file)?;
         while let Some(item) = script.read()? {
             match item {
-                Item::Comment(text) => {
-                    titles += usize::from(text.starts_with(TITLE) && text.ends_with("dump"));
-                    if let Some(version) = text.strip_prefix("-- Dumped from database version ") {
-                        version.clone_into(&mut header.metadata.engine_version);
-                    } else if let Some(time) = text.strip_prefix("-- Started on ") {
-                        header.written = Some(time.to_owned());
-                    }
+                Item::Comment(text) => survey.comment(&text),
+                Item::Statement(sql) => survey.statement(&sql, &script)?,
+                Item::Copy(sql) => {
+                    survey.statement(&sql, &script)?;
+                    while script.row()?.is_some() {}
                 }
-                Item::Statement(sql) => read_settings(&sql, &mut header),
-                Item::Copy(_) => while script.row()?.is_some() {},
-                Item::ClientCommand(_) => {}
-            }
-            if titles > 1 {
-                return Err(several_databases());
+                Item::Unfinished if survey.databases.has_tables() || survey.dumps > 0 => {
+                    return Err(unfinished(script.line()));
+                }
+                Item::Unfinished | Item::ClientCommand(_) => {}
             }
         }
-        Ok(header)
+        survey.conclude(file)
     }
 
     fn load(&self, file: &DumpFile, header: &DumpHeader, admin_url: &str) -> Result<LoadedDump, SourceError> {
@@ -59,14 +59,82 @@ impl DumpLoader for PostgresDumps {
     }
 }
 
-/// Takes the encoding and the locale from the statements that have them.
-fn read_settings(sql: &[u8], header: &mut DumpHeader) {
-    if sql.starts_with(b"SET client_encoding") || sql.starts_with(b"CREATE DATABASE") {
-        let sql = String::from_utf8_lossy(sql);
-        for name in ["client_encoding", "LOCALE", "LC_COLLATE", "LC_CTYPE", "ICU_LOCALE"] {
-            let value = sql.split_once(&format!(" {name} = '")).and_then(|(_, rest)| rest.split('\'').next());
-            header.metadata.settings.extend(value.map(|value| (name.to_owned(), value.to_owned())));
+/// The state of a pass over a script.
+#[derive(Default)]
+struct Survey {
+    header: DumpHeader,
+    databases: Databases,
+    /// The encoding and the locale of each database.
+    settings: BTreeMap<String, BTreeMap<String, String>>,
+    /// The titles so far, and those whose last line has not followed.
+    dumps: usize,
+    open: Vec<String>,
+    /// The number of the dump that has created the tables of each database.
+    origins: BTreeMap<String, usize>,
+    is_in_transaction: bool,
+    /// Whether a statement follows the last line of the last dump.
+    has_tail: bool,
+}
+
+impl Survey {
+    fn comment(&mut self, text: &str) {
+        if text.starts_with(TITLE) && text.ends_with("dump") {
+            self.dumps += 1;
+            self.open.push(text.trim_start_matches("-- ").to_owned());
+        } else if text.starts_with(TITLE) && text.ends_with("dump complete") {
+            self.has_tail &= self.open.pop().is_none();
+        } else if let Some(version) = text.strip_prefix("-- Dumped from database version ") {
+            version.clone_into(&mut self.header.metadata.engine_version);
+        } else if let Some(time) = text.strip_prefix("-- Started on ") {
+            self.header.written = Some(time.to_owned());
+        } else if self.dumps == 0 && self.header.written.is_none() {
+            self.header.written = dated_line(text);
         }
+    }
+
+    fn statement(&mut self, sql: &[u8], script: &Script) -> Result<(), SourceError> {
+        let head = head(sql);
+        self.has_tail = true;
+        self.is_in_transaction = load::begins_transaction(&head).unwrap_or(self.is_in_transaction);
+        if head.starts_with("SET CLIENT_ENCODING ") || head.starts_with("CREATE DATABASE ") {
+            let sql = String::from_utf8_lossy(sql);
+            let database = sql.strip_prefix("CREATE DATABASE ").map_or_else(|| script.database.clone(), first_name);
+            let settings = self.settings.entry(database).or_default();
+            for name in ["client_encoding", "LOCALE", "LC_COLLATE", "LC_CTYPE", "ICU_LOCALE"] {
+                let value = sql.split_once(&format!(" {name} = '")).and_then(|(_, rest)| rest.split('\'').next());
+                settings.extend(value.map(|value| (name.to_owned(), value.to_owned())));
+            }
+        } else if ["CREATE ", "COPY ", "INSERT "].iter().any(|it| head.starts_with(it)) && !load::is_about_server(&head)
+        {
+            let is_table = load::creates_table(&head);
+            self.databases.add(&script.database, is_table);
+            if is_table && self.origins.insert(script.database.clone(), self.dumps).is_some_and(|it| it != self.dumps) {
+                return Err(repeated(script.line()));
+            }
+        }
+        Ok(())
+    }
+
+    fn conclude(mut self, file: &DumpFile) -> Result<DumpHeader, SourceError> {
+        if let Some(title) = self.open.last() {
+            return Err(truncated(&format!("{title} complete")));
+        }
+        if self.is_in_transaction {
+            return Err(unusable("it is truncated: it ends inside a transaction"));
+        }
+        let is_complete = self.dumps > 0 && !self.has_tail;
+        if !is_complete && !self.databases.has_tables() {
+            return Err(no_tables());
+        }
+        let (database, others) = self.databases.select(file.database())?;
+        let (metadata, database) = (&mut self.header.metadata, database.unwrap_or_else(|| UNNAMED.to_owned()));
+        metadata.settings =
+            [UNNAMED, &database].into_iter().filter_map(|it| self.settings.remove(it)).flatten().collect();
+        metadata.settings.retain(|name, _| !(file.is_transcoded() && name == "client_encoding"));
+        metadata.findings.extend(others.into_iter().chain((!is_complete).then(unproven)));
+        metadata.position.insert(SELECTED.to_owned(), database);
+        UNNAMED.clone_into(&mut metadata.database);
+        Ok(self.header)
     }
 }
 

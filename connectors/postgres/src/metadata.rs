@@ -11,7 +11,8 @@ use super::session::Session;
 /// Settings of the database itself. ICU's column was renamed in version 17, and collation versions came with 15, so
 /// the row is read as JSON.
 const DATABASE: &str = "SELECT to_jsonb(d)::text, pg_encoding_to_char(d.encoding), current_setting('server_version'),
-        current_setting('server_version_num'), current_setting('wal_level')
+        current_setting('server_version_num'), current_setting('wal_level'),
+        (SELECT reset_val FROM pg_settings WHERE name = 'TimeZone')
     FROM pg_database d WHERE d.datname = current_database()";
 
 const POSITION: &str =
@@ -41,7 +42,7 @@ pub(crate) fn read(leader: &mut Session, endpoint: &Endpoint) -> Result<SourceMe
             settings.insert(setting.to_owned(), value.to_owned());
         }
     }
-    for (at, name) in [(1, "encoding"), (3, "server_version_num"), (4, "wal_level")] {
+    for (at, name) in [(1, "encoding"), (3, "server_version_num"), (4, "wal_level"), (5, crate::query::ZONE_SETTING)] {
         settings.insert(name.to_owned(), leader.cell(&row, at)?);
     }
     Ok(SourceMetadata {

@@ -1,11 +1,12 @@
 //! Read-only SQL on a sandbox, under a login that may only select.
 
-use strongroom_connector::sandbox::query::{QuerySession, ResultSet, rejected};
-use strongroom_connector::source::SourceError;
+use strongroom_connector::sandbox::query::{QuerySession, ResultSet, rejected, zone_warning};
+use strongroom_connector::source::{SourceError, SourceMetadata};
 use tokio_postgres::{Error, SimpleQueryMessage};
 
 use crate::Endpoint;
 use crate::failure::Side;
+use crate::names::literal;
 use crate::sandbox::create_named_login;
 use crate::session::Session;
 
@@ -32,6 +33,24 @@ fn grants() -> String {
             END LOOP;
         END $$"
     )
+}
+
+/// The subject of the finding of a dump whose locale is unknown or was not available.
+pub(crate) const IMPORTED_LOCALE: &str = "the database's locale";
+
+/// The setting in which a snapshot records the time zone of the source's sessions.
+pub(crate) const ZONE_SETTING: &str = "time_zone";
+
+/// What can change an answer, and is not reported by the restore.
+pub(crate) fn differences(source: &SourceMetadata) -> Vec<String> {
+    let locale = source.findings.iter().any(|it| it.subject == IMPORTED_LOCALE).then(|| {
+        "the imported dump's locale was unknown or not available, so text may sort and compare differently than in its \
+         database. To choose an order: ORDER BY name COLLATE \"en-x-icu\""
+            .to_owned()
+    });
+    let zone =
+        source.settings.get(ZONE_SETTING).and_then(|it| zone_warning(it, &format!("SET TIME ZONE {}", literal(it))));
+    locale.into_iter().chain(zone).collect()
 }
 
 struct Reader(Session);

@@ -1,5 +1,7 @@
 //! Throwaway PostgreSQL servers for drills. They listen on a Unix socket in a private directory only.
 
+mod locales;
+
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -9,7 +11,7 @@ use strongroom_connector::ConnectOptions;
 use strongroom_connector::comparison::Difference;
 use strongroom_connector::sandbox::query::QuerySession;
 use strongroom_connector::sandbox::{SandboxRequest, Sandboxes, Scratch, StopSignal, failed};
-use strongroom_connector::source::{Finding, SourceError};
+use strongroom_connector::source::{Finding, SourceError, SourceMetadata};
 use strongroom_connector::target::PRIVILEGES;
 use tokio_postgres::types::Type;
 
@@ -65,6 +67,10 @@ impl Sandboxes for PostgresSandboxes {
         crate::query::open(url)
     }
 
+    fn match_source(&self, source: &SourceMetadata, _: &mut dyn QuerySession) -> Result<Vec<String>, SourceError> {
+        Ok(crate::query::differences(source))
+    }
+
     fn query(
         &self,
         url: &str,
@@ -98,12 +104,15 @@ fn start_server(request: &SandboxRequest<'_>, scratch: &mut Scratch, more: &[&st
     let directory = scratch.path().to_owned();
     let data = directory.join("data");
     let options = ["--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync", "-D"];
-    scratch.run(Command::new(programs.join("initdb")).args(options).arg(&data))?;
+    let installed = locales::Installed::list();
+    let case_rules = installed.has(locales::UNICODE).then(|| format!("--lc-ctype={}", locales::UNICODE));
+    scratch.run(Command::new(programs.join("initdb")).args(options).arg(&data).args(case_rules))?;
     let encoded = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
     let host = encoded(&directory.to_string_lossy());
     let url = format!("postgres://postgres@{host}:5432/{}", encoded(&request.metadata.database));
     let endpoint = Endpoint::parse(&url, None)?;
-    let mut server = Command::new(programs.join("postgres"));
+    let mut server = Command::new("/usr/bin/env");
+    server.args(installed.compile_missing(request.metadata, scratch)).arg(programs.join("postgres"));
     server.arg("-D").arg(&data).arg("-k").arg(&directory).args(SETTINGS.iter().chain(more).flat_map(|it| ["-c", it]));
     let is_ready = || directory.join(".s.PGSQL.5432").exists() && maintenance(&endpoint).is_ok();
     scratch.serve(&mut server, StopSignal::Quit, is_ready)?;

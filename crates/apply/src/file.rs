@@ -197,7 +197,7 @@ pub(super) struct SourceEntry {
     pub(super) forbidden: Option<Texts>,
     /// Where snapshots may be decrypted. Default: as its environment or tags say, else everywhere.
     pub(super) restore_in: Option<Texts>,
-    /// The number of copies. Default: 1.
+    /// The number of copies. Default: 1, and one more for each store of `depot add` in the same jurisdiction.
     pub(super) copies: Option<u8>,
     /// The number of regions over which they are spread. Default: 1.
     pub(super) regions: Option<u8>,

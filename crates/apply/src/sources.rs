@@ -19,6 +19,7 @@ use strongroom_operations::installation::coordinator::topology::Topology;
 use strongroom_operations::installation::coordinator::{Coordinator, relay, rows};
 use strongroom_operations::installation::stored_policy::{self, KeyChange};
 use strongroom_operations::read::profiles;
+use strongroom_operations::sources::add::default_policy;
 use strongroom_operations::sources::connection::{Connection, ConnectionChange, ConnectionUpdate};
 use strongroom_operations::sources::registration::{self, DepotKeyring, Draft, describe};
 use strongroom_operations::sources::standby::TargetChange;
@@ -273,7 +274,7 @@ impl<'a> Planner<'a> {
             let failure = Failure::new(Code::Usage, "both every and at are set").advise("Remove one of them.");
             return Err(file.at(&["sources", name, "at"], failure));
         }
-        let default = stored_policy::contract(topology.jurisdiction_of_site(site).unwrap_or_default())?;
+        let default = default_policy(self.client, topology.jurisdiction_of_site(site).unwrap_or_default(), &terms)?;
         let default = policy::switched(default, entry.continuous == Some(true));
         let context = Context { places: &topology.places, now: self.client.clock.wall() };
         let policy = policy::initial(default, &terms, context).map_err(|bad| {

@@ -1,9 +1,17 @@
-//! Loads the files of an engine's own dump tool into a sandbox, so that they can be captured as snapshots.
+//! Loads dump files into a sandbox, so that they can be captured as snapshots.
 
+mod cursor;
 mod file;
+mod lines;
 mod omissions;
+#[doc(hidden)]
+pub mod survey;
+mod unpack;
 
-pub use file::{DumpFile, Lines};
+#[doc(hidden)]
+pub use cursor::Cursor;
+pub use file::DumpFile;
+pub use lines::Lines;
 pub use omissions::{Omissions, excerpt};
 use strongroom_core::error::Code;
 
@@ -18,7 +26,7 @@ pub const LOGIN: &str = "strongroom_import";
 /// What a dump says about itself.
 #[derive(Clone, Debug, Default)]
 pub struct DumpHeader {
-    /// The server's version, and the database to create.
+    /// The server's version, the database to create, and findings about the file.
     pub metadata: SourceMetadata,
     /// The time that the tool wrote into it.
     pub written: Option<String>,
@@ -35,13 +43,13 @@ pub struct LoadedDump {
 
 /// Reads the dumps of one engine.
 pub trait DumpLoader: Send + Sync {
-    /// Whether the engine's tool wrote a file, judged by its first bytes.
+    /// Whether the first bytes of a file point to this engine. If they point to none or to several, each server tries it.
     fn recognises(&self, file: &DumpFile) -> bool;
 
     /// The URL under which a source of such dumps is registered. It names [`PLACEHOLDER_DATABASE`].
     fn placeholder_url(&self) -> String;
 
-    /// Reads a dump to its end without a server. Fails unless it is the complete dump of one database.
+    /// Reads a dump to its end without a server. Fails if it is truncated, or if no single database is selected.
     fn inspect(&self, file: &DumpFile) -> Result<DumpHeader, SourceError>;
 
     /// Loads a dump into a started sandbox. Its statements run as [`LOGIN`], and its client commands don't run.
@@ -61,5 +69,5 @@ pub fn truncated(last_line: &str) -> SourceError {
 /// The error for the dump of a whole server, or for concatenated dumps.
 pub fn several_databases() -> SourceError {
     unusable("it holds more than one database, and a source holds one")
-        .advise("Load it into a test server, dump each database on its own, and import these files with --taken TIME.")
+        .advise("Select one with --database NAME, and give each database its own --source.")
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 pub use scratch::{Scratch, StopSignal};
 #[doc(hidden)]
-pub use scratch::{abandoned, remove_abandoned};
+pub use scratch::{abandoned, remove_abandoned, version_of};
 use strongroom_core::error::Code;
 
 use crate::ConnectOptions;
@@ -59,6 +59,16 @@ pub trait Sandboxes: Send + Sync {
     /// Opens a read-only session on the database that was restored into a target of [`Self::start`].
     fn read_only_session(&self, url: &str) -> Result<Box<dyn query::QuerySession>, SourceError> {
         Err(SourceError::engine(Code::Usage, url, "it can't be queried with SQL"))
+    }
+
+    /// Gives a read-only session the source's settings. Returns the remaining differences that can change an answer.
+    #[doc(hidden)]
+    fn match_source(
+        &self,
+        _source: &SourceMetadata,
+        _session: &mut dyn query::QuerySession,
+    ) -> Result<Vec<String>, SourceError> {
+        Ok(Vec::new())
     }
 
     /// The owners and grants that a restore has not re-created. `None` if the engine has no privileges.

@@ -106,7 +106,7 @@ fn sandboxes<'c>(client: &'c Client, selected: &SelectedSnapshot) -> Result<&'c 
 
 /// Checks that this host can start a sandbox, records the export, and warns of what the snapshot lacks.
 fn admit(client: &Client, selected: &SelectedSnapshot, request: QueryRequest<'_>) -> Result<(), Failure> {
-    let (sandboxes, metadata) = (sandboxes(client, selected)?, crate::sandbox::metadata(selected)?);
+    let (sandboxes, metadata) = (sandboxes(client, selected)?, selected.metadata()?);
     let described = sandboxes.describe(&SandboxRequest { metadata: &metadata, programs: None });
     let install = "Install the database server on this host, or add the directory of its programs to PATH.";
     described.attempt(|| NO_SANDBOX).map_err(|failure| failure.advise(install))?;
@@ -140,7 +140,7 @@ impl QuerySandbox {
         request: QueryRequest<'_>,
         extent: Extent,
     ) -> Result<(Option<Self>, SelectedSnapshot), Failure> {
-        let (sandboxes, metadata) = (sandboxes(client, &selected)?, crate::sandbox::metadata(&selected)?);
+        let (sandboxes, metadata) = (sandboxes(client, &selected)?, selected.metadata()?);
         let token = hex::encode(random_array::<4>(client.entropy.as_ref()).attempt(|| NO_SANDBOX)?);
         let parent = request.directory.map_or_else(std::env::temp_dir, Path::to_owned);
         let next = "Name a writable directory with enough space: --sandbox-dir DIR.";
@@ -151,7 +151,11 @@ impl QuerySandbox {
         let point = RecoveryPoint::of(&selected.snapshot);
         let (is_loaded, selected) = load(client, selected, &url, request.masking, extent)?;
         let session = is_loaded.then(|| sandboxes.read_only_session(&url)).transpose();
-        let session = session.attempt(|| "can't log in to the sandbox")?;
+        let mut session = session.attempt(|| "can't log in to the sandbox")?;
+        let differences = session.as_mut().map(|it| sandboxes.match_source(&metadata, it.as_mut())).transpose();
+        for difference in differences.attempt(|| "can't apply the source's settings")?.into_iter().flatten() {
+            client.warn(text::shown(&difference));
+        }
         Ok((session.map(|session| Self { snapshot, point, is_complete, session, _scratch: scratch }), selected))
     }
 

@@ -17,14 +17,6 @@ use strongroom_operations::restore::Destination;
 
 use crate::{Check, CheckKind, Drill, TargetSpec, Verdict};
 
-/// What a snapshot records of its server and database.
-pub(super) fn metadata(selected: &SelectedSnapshot) -> Result<SourceMetadata, Failure> {
-    let what = || "can't read the snapshot's metadata";
-    let blobs = selected.snapshot.view()?.native_blobs().attempt(what)?;
-    let metadata = blobs.iter().find(|blob| blob.role == "facts").map(|blob| serde_json::from_slice(&blob.content));
-    Ok(metadata.transpose().attempt(what)?.unwrap_or_default())
-}
-
 /// A sandbox that is known to be possible, and has not been started.
 pub(super) struct SandboxPlan<'a> {
     client: &'a Client,
@@ -50,7 +42,7 @@ impl<'a> SandboxPlan<'a> {
             drill,
             connector,
             given,
-            metadata: metadata(selected)?,
+            metadata: selected.metadata()?,
             options: ConnectOptions { password, ..client.connect_options(None) },
             description: String::new(),
         };

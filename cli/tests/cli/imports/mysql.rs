@@ -1,8 +1,12 @@
-//! The files of `mariadb-dump` and `mysqldump`.
+//! Scripts for MariaDB and MySQL.
 
-use strongroom_testkit::mysql::servers;
+use std::os::unix::fs::PermissionsExt as _;
 
-use super::{compress, edit, room, run};
+use strongroom_testkit::mysql::{installations, servers};
+use strongroom_testkit::not_run::not_run;
+
+use super::{compress, devices, edit, room, run, shell, write};
+use crate::harness::Ran;
 use crate::mysql::assert_prints;
 
 const SCRIPT: &str = r"
@@ -22,9 +26,12 @@ fn a_dump_is_loaded_without_rights_and_restores_its_rows_and_programs() {
     for server in servers("a_dump_is_loaded_without_rights") {
         let (place, import) = (room(), "import cmdb.sql --source old");
         server.create("my_cmdb", SCRIPT);
-        let write = |bytes: &[u8]| std::fs::write(place.path("cmdb.sql"), bytes).unwrap();
+        let write = |bytes: &[u8]| write(&place, "cmdb.sql", bytes);
         write(&server.dump("my_cmdb", &["--databases", "mysql"]));
-        assert_prints(&run(&place, import).ended_with(1), &["more than one database"]);
+        assert_prints(&run(&place, import).ended_with(1), &["more than one database: my_cmdb, mysql", "--database"]);
+        let select = |name: &str| run(&place, &format!("import cmdb.sql --source one --taken 2024-03-05 --database {name}"));
+        assert_prints(&select("other").ended_with(1), &["no database other, only my_cmdb, mysql"]);
+        assert_prints(&select("my_cmdb").done(), &["2 records"]);
         let whole = server.dump("my_cmdb", &["--comments", "--skip-hex-blob", "--databases"]);
         for length in [whole.len() / 2, whole.len() - 5] {
             write(&whole[..length]);
@@ -39,7 +46,7 @@ fn a_dump_is_loaded_without_rights_and_restores_its_rows_and_programs() {
             &ran,
             &["client commands: not captured: system", "INTO OUTFILE (Access denied", "Would import 1"],
         );
-        assert!(!place.path("ran").exists() && place.snapshots().is_empty());
+        assert!(!place.path("ran").exists() && place.snapshots().len() == 1);
 
         write(&whole);
         compress(&place, "cmdb.sql", "gzip");
@@ -49,4 +56,77 @@ fn a_dump_is_loaded_without_rights_and_restores_its_rows_and_programs() {
             SELECT id, HEX(name), HEX(data), seen, kind, unit() FROM device JOIN named USING (id) ORDER BY id";
         assert_eq!(server.query("back", sql), server.query("my_cmdb", sql));
     }
+}
+
+const TABLE: &str = "CREATE TABLE IF NOT EXISTS `device` (`id` int NOT NULL, `name` text) DEFAULT CHARSET=utf8mb4;";
+const ROWS: &str = "insert into `device` values\n(1, 'größe; --');";
+
+#[test]
+fn the_exports_of_admin_tools_are_imported_also_from_archives_and_utf16() {
+    if installations("the_exports_of_admin_tools").is_empty() {
+        return;
+    }
+    let (place, key) = (room(), "ALTER TABLE `device` ADD PRIMARY KEY (`id`);");
+    let web = format!(
+        "-- Generation Time: Mar 01, 2024 at 02:00 PM\nSTART TRANSACTION;\n/*!40101 SET @OLD_A=@@sql_mode */;\n\
+         CREATE DATABASE `my-cmdb` CHARACTER SET latin1; USE `my-cmdb`;\n{TABLE}\n{ROWS}\n{key}\nCOMMIT;\n\
+         /*!40101 SET sql_mode=@OLD_A */;\n"
+    );
+    write(&place, "web.sql", &web);
+    write(&place, "dump.sql", format!("/*\n it's a header; \n*/ DROP TABLE `device`; {TABLE} /* rows */ {ROWS} {key}"));
+    let desktop = format!("\u{feff}SET NAMES latin1;\r\n{TABLE}\r\n{ROWS}\r\n{key}\r\n");
+    write(&place, "04Mar2024/db.sql", desktop.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>());
+    shell(
+        &place,
+        "echo '<?php' >config.php; tar -czf 2024-03-02.tar.gz config.php dump.sql; gzip dump.sql
+        python3 -m zipfile -c 1709424000.zip config.php dump.sql.gz",
+    );
+    let ran = run(&place, "import web.sql 2024-03-02.tar.gz 1709424000.zip 04Mar2024/db.sql --source old").done();
+    assert_prints(&ran, &["the files beside dump.sql: not captured: config.php", "from UTF-16", "Imported 4 dumps"]);
+    let listed = place.json(&["snapshots", "old"]);
+    for (at, snapshot) in listed.as_array().unwrap().iter().enumerate() {
+        assert!(snapshot["started"].as_str().unwrap().starts_with(&format!("2024-03-0{}", at + 1)), "{listed}");
+        assert_eq!(snapshot["unconfirmed"] == true, at > 0, "{listed}");
+        assert_eq!(devices(&place, snapshot["snapshot"].as_str().unwrap()), "1,größe; --");
+    }
+    assert_prints(&run(&place, "show old@latest").done(), &["no closing lines that prove it complete"]);
+    assert!(!run(&place, "status").out.contains("unconfirmed"));
+
+    write(&place, "web.sql", &web[..web.find("COMMIT").unwrap()]);
+    shell(&place, "truncate -s -9 2024-03-02.tar.gz 1709424000.zip; truncate -s -1 04Mar2024/db.sql");
+    let ran = run(&place, "import web.sql 2024-03-02.tar.gz 1709424000.zip 04Mar2024/db.sql --source cut");
+    let causes = ["4 of 4 files", "COMMIT is missing", "gzip can't read it", "zip archive", "inside a character"];
+    assert_prints(&ran.ended_with(1), &causes);
+}
+
+#[test]
+fn a_dump_of_mysql_gets_its_own_server_or_a_warning() {
+    const TEST: &str = "a_dump_of_mysql_gets_its_own_server";
+    let place = room();
+    write(
+        &place,
+        "2024-03-05.sql",
+        "-- Server version\t8.4.2
+        CREATE TABLE `device` (`id` int NOT NULL, `name` varchar(9), `facts` json, PRIMARY KEY (`id`),
+            UNIQUE KEY `folded` ((lower(`name`)))) DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_0900_ai_ci;
+        INSERT INTO `device` VALUES (1, 'a', '{\"ram\": 8}'), (2, 'b', '{\"ram\": 128}');",
+    );
+    let sql = "SELECT max(json_extract(facts, '$.ram')) FROM device";
+    if installations(TEST).iter().any(strongroom_testkit::mysql::Installation::is_mariadb) {
+        assert_prints(&run(&place, "import 2024-03-05.sql --source other").done(), &["index device.folded", "2 records"]);
+        assert_prints(&place.run(&["query", "other@latest", sql]).done(), &["JSON values and text may sort and compare"]);
+    }
+    let Some(installed) = std::env::var_os("STRONGROOM_MYSQL_SANDBOX") else {
+        return not_run(TEST, "a MySQL server in STRONGROOM_MYSQL_SANDBOX; scripts/check.sh installs it");
+    };
+    // Under root, the server runs as nobody, who can't enter a home directory.
+    let copy = tempfile::tempdir_in("/tmp").unwrap();
+    std::fs::set_permissions(copy.path(), std::fs::Permissions::from_mode(0o755)).unwrap();
+    shell(&place, &format!("cp -al '{0}' '{1}/m' || cp -aT '{0}' '{1}/m'", installed.display(), copy.path().display()));
+    let path = format!("{}:{}/m/bin", std::env::var("PATH").unwrap(), copy.path().display());
+    let with_mysql = |words: &[&str]| Ran::from(place.command(words).env("PATH", &path).output().unwrap()).done();
+    assert!(!with_mysql(&["import", "2024-03-05.sql", "--source", "own"]).err.contains("folded"));
+    let ran = with_mysql(&["query", "own@latest", sql, "--format", "csv"]);
+    assert!(ran.out.ends_with("\r\n128\r\n") && !ran.err.contains("warning"), "{ran:?}");
+    assert_prints(&place.run(&["query", "own@latest", sql]).done(), &["the snapshot is of MySQL 8.4"]);
 }

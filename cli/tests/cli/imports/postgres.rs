@@ -1,8 +1,8 @@
-//! The files of `pg_dump`.
+//! The files of `pg_dump`, and other scripts for PostgreSQL.
 
-use strongroom_testkit::postgres::clusters;
+use strongroom_testkit::postgres::{clusters, logical_clusters};
 
-use super::{DEVICES, compress, edit, pg_dump, room, run};
+use super::{DEVICES, compress, devices, edit, pg_dump, room, run, write};
 use crate::mysql::assert_prints;
 
 /// Definitions and values that look like the end of a statement, or like a command.
@@ -85,4 +85,47 @@ fn slow_a_truncated_or_damaged_file_stores_nothing() {
     edit(&place, "2020-01-01.sql", "2\tcore", "2core");
     assert_prints(&run(&place, "import 2020-01-01.sql --source old").ended_with(1), &["the statement in line"]);
     assert!(!run(&place, "source ls").done().out.contains("old"));
+}
+
+#[test]
+fn one_database_of_a_server_is_imported_and_queried_with_the_case_rules_of_unicode() {
+    let Some(cluster) = logical_clusters("one_database_of_a_server").next() else { return };
+    let place = room();
+    let script = "CREATE TABLE device (id int, name text); INSERT INTO device VALUES (1, 'MÜNCHEN'), (2, 'münchen')";
+    cluster.psql("postgres", "CREATE DATABASE \"it's one\" TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'");
+    cluster.psql("it's one", script);
+    cluster.psql("postgres", DEVICES);
+    let all = cluster.client_tool("pg_dumpall").arg("--clean").output().unwrap().stdout;
+    write(&place, "2024-03-05.sql", &all);
+    let import = ["import", "2024-03-05.sql", "--source", "old"];
+    assert_prints(&place.run(&import).ended_with(1), &["more than one database", "it's one"]);
+    place.run(&[&import[..], &["--database", "it's one"]].concat()).done();
+    assert_eq!(devices(&place, "old@latest").split(' ').filter(|it| it.to_lowercase().ends_with("münchen")).count(), 2);
+    run(&place, "import 2024-03-05.sql --source other --database postgres").done();
+    assert_eq!(devices(&place, "other@latest"), "1,edge 2,core");
+    write(&place, "2024-03-05.sql", &all[..all.len() - 60]);
+    assert_prints(&run(&place, "import 2024-03-05.sql --source cut --database postgres").ended_with(1), &["truncated"]);
+
+    pg_dump(&cluster, "it's one", &place, "2024-03-06.sql", &[]);
+    run(&place, "import 2024-03-06.sql --source plain").done();
+    let ran = place.run(&["query", "plain@latest", "SELECT count(*) + 40 FROM device WHERE name ILIKE 'münchen'"]);
+    assert_prints(&ran.done(), &["42", "locale was unknown"]);
+}
+
+#[test]
+fn the_script_of_an_admin_tool_keeps_its_rows_beside_a_skipped_statement() {
+    if clusters("the_script_of_an_admin_tool").is_empty() {
+        return;
+    }
+    let (place, text) = (
+        room(),
+        "/* Source Server Type: PostgreSQL\n Date: 25/03/2024 02:00:00 */\n\\connect \"cmdb\";
+        drop table device; create or replace function one() returns int language sql as 'select 1';
+        create table device (id int default one() primary key, name text); alter table device owner to app; begin;
+        insert into device (name) values ('a;'); create extension file_fdw; commit; select setval('gone', 5);",
+    );
+    write(&place, "a.sql", text);
+    let listed = ["2024-03-25 02:00", "owners: not captured: app", "file_fdw", "setval", "not confirmed"];
+    assert_prints(&run(&place, "import a.sql --source old").done(), &listed);
+    assert_eq!(devices(&place, "old@latest"), "1,a;");
 }

@@ -5,26 +5,28 @@
 use std::collections::BTreeSet;
 
 use strongroom_connector::caveat::Caveat;
-use strongroom_connector::dump::{LOGIN, LoadedDump, Omissions, excerpt};
+use strongroom_connector::dump::{DumpFile, LOGIN, LoadedDump, Omissions, excerpt};
 use strongroom_connector::source::{Finding, SourceError, SourceMetadata};
 
 use super::script::{Item, Script};
-use crate::definitions::rewrite;
+use super::statement::{Kind, head};
+use crate::definitions::{Layout, rewrite};
 use crate::endpoint::Endpoint;
-use crate::failure::Side;
-use crate::lexer::{Token, TokenKind, find, replace, tokens};
+use crate::failure::{Side, number};
+use crate::lexer::{Token, find, replace, tokens};
 use crate::quote;
 use crate::sandbox::create_named_login;
+use crate::server::Server;
 use crate::session::Session;
-use crate::target::{adapt, dialect};
+use crate::target::{adapt, dialect, tables};
 
 /// Errors for a missing privilege, or for a variable, mode, function or table that the sandbox lacks.
 const LACKING: [u16; 10] = [1044, 1045, 1142, 1143, 1146, 1193, 1227, 1231, 1305, 1370];
-const SYNTAX_ERROR: u16 = 1064;
+const TABLE_EXISTS: u16 = 1050;
 /// Warnings that a value was not stored as written.
 const VALUE_CHANGED: [u16; 5] = [1048, 1264, 1265, 1292, 1366];
 
-pub(super) fn load(mut script: Script, metadata: &SourceMetadata, admin_url: &str) -> Result<LoadedDump, SourceError> {
+pub(super) fn load(file: &DumpFile, metadata: &SourceMetadata, admin_url: &str) -> Result<LoadedDump, SourceError> {
     let url = create_named_login(admin_url, LOGIN)?;
     let mut admin = Session::open_server(&Endpoint::parse(admin_url, None)?, Side::Target)?;
     let database = quote::name(&metadata.database);
@@ -32,30 +34,48 @@ pub(super) fn load(mut script: Script, metadata: &SourceMetadata, admin_url: &st
     // In a grant, the name is a pattern that could match the server's own databases.
     let pattern = database.replace('\\', "\\\\").replace('_', "\\_").replace('%', "\\%");
     admin.execute(format!("GRANT ALL ON {pattern}.* TO {LOGIN}@localhost"))?;
-    admin.execute("SET GLOBAL innodb_flush_log_at_trx_commit = 0")?;
+    admin.execute("SET GLOBAL innodb_flush_log_at_trx_commit = 0, GLOBAL innodb_strict_mode = OFF")?;
+    let is_other_product = !metadata.engine_version.is_empty()
+        && Server::new(&metadata.engine_version).is_mariadb != admin.server.is_mariadb;
     let mut loader = Loader {
         session: Session::open(&Endpoint::parse(&url, None)?, Side::Target)?,
         collations: adapt::collations(&mut admin)?,
-        is_from_mysql: !metadata.engine_version.is_empty() && !metadata.engine_version.contains("MariaDB"),
+        is_other_product,
+        is_transcoded: file.is_transcoded(),
         omissions: Omissions::default(),
         findings: Vec::new(),
     };
+    // Not every program orders its tables by their references.
+    loader.session.execute("SET foreign_key_checks = 0")?;
+    let mut script = Script::new(file.lines()?);
     while let Some(item) = script.read()? {
-        match item {
-            Item::Statement(sql) => {
-                let has_rows = sql.starts_with(b"INSERT ") || sql.starts_with(b"REPLACE ");
-                if let Some(reason) = if has_rows { loader.insert(&sql)? } else { loader.define(&sql)? } {
-                    return Err(loader.omissions.failure(script.line, &reason));
-                }
+        let refusal = match item {
+            Item::Statement(Kind::CreateDatabase(name), sql) if name == metadata.database => {
+                loader.set_defaults(&sql)?
             }
-            Item::ClientCommand(name) => loader.omissions.add("client commands", name),
-            Item::Comment(_) => {}
+            Item::Statement(Kind::Use(_) | Kind::CreateDatabase(_) | Kind::DropDatabase, _) | Item::Comment(_) => None,
+            Item::Statement(kind, sql) if script.database() == metadata.database || kind == Kind::Set => {
+                loader.run(&kind, &sql)?
+            }
+            Item::Statement(..) => None,
+            Item::ClientCommand(name) => {
+                loader.omissions.add("client commands", name);
+                None
+            }
+            Item::Unfinished => Some("it has no end".to_owned()),
+        };
+        if let Some(reason) = refusal {
+            return Err(loader.omissions.failure(script.line(), &reason));
         }
     }
     loader.session.execute("COMMIT")?;
-    if loader.is_from_mysql {
-        let message = format!("they are in the form of {}, in which the dump was loaded", admin.server.name());
-        loader.findings.push(Caveat::Adapted.finding("definitions", message));
+    if is_other_product {
+        let message = format!(
+            "they are in the form of {}, in which the dump was loaded. JSON values and text may sort and compare \
+             differently",
+            admin.server.name()
+        );
+        loader.findings.push(Caveat::Adapted.finding(crate::query::IMPORTED_DEFINITIONS, message));
     }
     Ok(LoadedDump { url: admin_url.to_owned(), findings: [loader.omissions.findings(), loader.findings].concat() })
 }
@@ -63,12 +83,38 @@ pub(super) fn load(mut script: Script, metadata: &SourceMetadata, admin_url: &st
 struct Loader {
     session: Session,
     collations: BTreeSet<String>,
-    is_from_mysql: bool,
+    is_other_product: bool,
+    is_transcoded: bool,
     omissions: Omissions,
     findings: Vec<Finding>,
 }
 
 impl Loader {
+    /// Returns the reason if a statement fails and can't be skipped.
+    fn run(&mut self, kind: &Kind, sql: &[u8]) -> Result<Option<String>, SourceError> {
+        let refusal = match kind {
+            Kind::Rows => self.insert(sql)?,
+            Kind::Table { name, .. } => self.create_table(name, sql)?,
+            _ => self.other(kind, sql)?,
+        };
+        if *kind == Kind::Set && self.is_transcoded {
+            self.session.execute("SET character_set_client = utf8mb4, character_set_connection = utf8mb4")?;
+        }
+        Ok(refusal)
+    }
+
+    /// Applies the options of `CREATE DATABASE` to the database, which exists already.
+    fn set_defaults(&mut self, sql: &[u8]) -> Result<Option<String>, SourceError> {
+        let tokens: Vec<Token<'_>> = head(sql).into_iter().filter(|it| !it.is("=")).collect();
+        let value = |words: &[&str]| Some(tokens.get(find(&tokens, words)? + words.len())?.text());
+        let charset = value(&["CHARACTER", "SET"]).or_else(|| value(&["CHARSET"]));
+        let options = [("CHARACTER SET", charset), ("COLLATE", value(&["COLLATE"]))];
+        for (option, name) in options.into_iter().filter_map(|(option, name)| Some((option, name?))) {
+            self.other(&Kind::Alter, format!("ALTER DATABASE {option} {}", quote::name(&name)).as_bytes())?;
+        }
+        Ok(None)
+    }
+
     /// Returns the reason if the rows were not stored as written.
     fn insert(&mut self, sql: &[u8]) -> Result<Option<String>, SourceError> {
         if let Some(reason) = self.session.attempt(sql)? {
@@ -87,28 +133,53 @@ impl Loader {
         Ok(warnings.pop().map(|(_, message)| message))
     }
 
-    /// Runs any other statement. Returns the reason if it fails and can't be skipped.
-    fn define(&mut self, sql: &[u8]) -> Result<Option<String>, SourceError> {
-        let is_table = sql.starts_with(b"CREATE TABLE ");
+    /// Creates a table as a restore does: without the parts that the server refuses, which are listed.
+    fn create_table(&mut self, name: &str, sql: &[u8]) -> Result<Option<String>, SourceError> {
         let mut sql = self.with_known_collations(sql);
-        let definer = rewrite::definer(&sql).filter(|_| !is_table);
-        if let Some((_, account)) = &definer {
-            self.omissions.add("owners", account.to_string());
-            sql = rewrite::with_definer(&sql, None);
-        } else if is_table && self.is_from_mysql {
-            let name = tokens(&sql).iter().find(|it| it.kind == TokenKind::Quoted).map(Token::text).unwrap_or_default();
-            let (translated, changes) = dialect::table_for_mariadb(&name, &sql);
+        if self.is_other_product && self.session.server.is_mariadb {
+            let (translated, changes) = dialect::table_for_mariadb(name, &sql);
             self.findings.extend(changes);
             sql = translated;
         }
         let Err(failure) = self.session.execute(&sql) else { return Ok(None) };
-        let is_foreign_syntax = self.is_from_mysql && (definer.is_some() || sql.starts_with(b"CHANGE "));
-        let may_skip = !is_table && (failure.is(&LACKING) || is_foreign_syntax && failure.is(&[SYNTAX_ERROR]));
+        let is_final = failure.is(&[TABLE_EXISTS]) || failure.is(&number::DENIED);
+        let (reason, layout) = (failure.reason()?, Layout::parse(name, &sql));
+        // Without quotes, a column can't be told from an index, and might be left out.
+        if is_final || layout.parts.first().is_none_or(|it| it.kind != "column") {
+            return Ok(Some(reason));
+        }
+        let reduced = tables::reduce(&layout, &reason, &mut |sql| {
+            self.session.execute(format!("DROP TABLE IF EXISTS {}", quote::name(name)))?;
+            self.session.attempt(sql)
+        })?;
+        let Some((_, lost)) = reduced else { return Ok(Some(reason)) };
+        for it in lost {
+            let [part, reason] = [it.expected, it.reason].map(Option::unwrap_or_default);
+            let kept = it.found.map(|kept| format!("; it is {kept}")).unwrap_or_default();
+            self.findings.push(Caveat::NotCaptured.finding(it.object, format!("{part}, because: {reason}{kept}")));
+        }
+        Ok(None)
+    }
+
+    /// Runs a statement that adds no rows. A syntax error is evidence of damage, unless the statement's kind is clear.
+    fn other(&mut self, kind: &Kind, sql: &[u8]) -> Result<Option<String>, SourceError> {
+        let mut sql = self.with_known_collations(sql);
+        if let Some((_, account)) = rewrite::definer(&sql) {
+            self.omissions.add("owners", account.to_string());
+            sql = rewrite::with_definer(&sql, None);
+        }
+        let Err(failure) = self.session.execute(&sql) else { return Ok(None) };
+        let may_skip = match kind {
+            Kind::Drop => return failure.reason().map(|_| None),
+            Kind::Other => failure.is(&LACKING) || sql.starts_with(b"CHANGE "),
+            Kind::Alter => self.is_other_product || !failure.is(&[number::SYNTAX]),
+            _ => true,
+        };
         let reason = failure.reason()?;
         if !may_skip {
             return Ok(Some(reason));
         }
-        let kind = if sql.starts_with(b"GRANT ") { "grants" } else { "statements" };
+        let kind = if *kind == Kind::Grant { "grants" } else { "statements" };
         self.omissions.add(kind, format!("{} ({reason})", excerpt(&String::from_utf8_lossy(&sql))));
         Ok(None)
     }

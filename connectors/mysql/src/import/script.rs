@@ -1,106 +1,147 @@
 //! Splits a script of any size into statements, comments and commands of the `mysql` client.
 
-use strongroom_connector::dump::{Lines, truncated};
+use strongroom_connector::dump::survey::UNNAMED;
+use strongroom_connector::dump::{Cursor, Lines};
 use strongroom_connector::source::SourceError;
 
-const LAST_LINE: &str = "Dump completed";
-/// Among the last lines of a dump without comments. It follows all rows and definitions.
-const LAST_SETTING: &[u8] = b"/*!40101 SET SQL_MODE=@OLD_SQL_MODE */";
+use super::statement::{Kind, head};
+use crate::lexer::find;
+
 const CLIENT_COMMANDS: [&str; 6] = ["system", "source", "tee", "pager", "connect", "edit"];
+/// What starts a line that is no SQL. The last two are warnings that `2>&1` put into the file.
+const LINE_COMMENTS: [&str; 6] = ["--", "#", "/*!999999\\-", "/*m!999999\\-", "mysqldump: [warning]", "warning: "];
+/// Longer than any word that is looked for.
+const WORD_BYTES_MAX: usize = 32;
 
 pub(super) enum Item {
     Comment(String),
     /// The command's name.
     ClientCommand(String),
-    Statement(Vec<u8>),
+    Statement(Kind, Vec<u8>),
+    /// The script ends inside a statement or a comment.
+    Unfinished,
 }
 
 pub(super) struct Script {
-    lines: Lines,
-    /// The line in which the last item starts.
-    pub(super) line: u64,
+    cursor: Cursor,
     delimiter: Vec<u8>,
     has_escapes: bool,
-    has_comments: bool,
-    is_complete: bool,
+    database: Option<String>,
+    /// Whether a `USE` has selected the database. Until then, headers and qualified names do.
+    is_selected: bool,
 }
 
 impl Script {
     pub(super) fn new(lines: Lines) -> Self {
-        Self { lines, line: 0, delimiter: b";".to_vec(), has_escapes: true, has_comments: false, is_complete: false }
+        let (cursor, delimiter) = (Cursor::new(lines), b";".to_vec());
+        Self { cursor, delimiter, has_escapes: true, database: None, is_selected: false }
     }
 
-    /// The next item. The end of a truncated script is an error.
+    /// The line in which the last item starts.
+    pub(super) const fn line(&self) -> u64 {
+        self.cursor.item_line()
+    }
+
+    /// The database that the last item belongs to.
+    pub(super) fn database(&self) -> &str {
+        self.database.as_deref().unwrap_or(UNNAMED)
+    }
+
     pub(super) fn read(&mut self) -> Result<Option<Item>, SourceError> {
-        let Some(line) = self.lines.read()? else {
-            return if self.is_complete { Ok(None) } else { Err(truncated(LAST_LINE)) };
-        };
-        self.line = self.lines.number();
-        let text = line.trim_ascii();
-        let word =
-            String::from_utf8_lossy(text.split(u8::is_ascii_whitespace).next().unwrap_or_default()).to_lowercase();
-        if word.starts_with('\\') || CLIENT_COMMANDS.contains(&word.as_str()) {
-            return Ok(Some(Item::ClientCommand(word)));
-        }
-        // The last two are warnings that `2>&1` put into the file.
-        let comments = ["--", "#", "/*!999999\\-", "/*m!999999\\-", "mysqldump: [warning]", "warning: "];
-        let starts_with =
-            |start: &&str| text.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start.as_bytes()));
-        if let Some(delimiter) = text.strip_prefix(b"DELIMITER ") {
-            self.delimiter = delimiter.trim_ascii().to_vec();
-        } else if !text.is_empty() && !comments.iter().any(starts_with) {
-            return self.statement(line).map(|sql| Some(Item::Statement(sql)));
-        }
-        self.has_comments |= text.starts_with(b"-- Server version");
-        // A cut inside the last line would change the date.
-        self.is_complete |= text == b"-- Dump completed" && line.ends_with(b"\n")
-            || text.starts_with(b"-- Dump completed on ")
-                && text.split(|byte| *byte == b':').nth(2).is_some_and(|it| it.len() == 2);
-        Ok(Some(Item::Comment(String::from_utf8_lossy(text).into_owned())))
-    }
-
-    fn statement(&mut self, mut line: Vec<u8>) -> Result<Vec<u8>, SourceError> {
-        let (mut sql, mut open) = (Vec::new(), None);
-        loop {
-            let end = self.end_of_statement(&line, &mut open);
-            line.truncate(end.unwrap_or(line.len()));
-            sql.extend(line);
-            if end.is_some() {
-                break;
+        while self.cursor.next_item()? {
+            let rest = self.cursor.rest();
+            let start = String::from_utf8_lossy(rest.get(..WORD_BYTES_MAX).unwrap_or(rest)).to_lowercase();
+            let word = start.split_whitespace().next().unwrap_or_default();
+            if rest.starts_with(&self.delimiter) {
+                self.cursor.skip(self.delimiter.len());
+            } else if word == "delimiter" {
+                let line = self.cursor.take_line();
+                let delimiter = line.split(u8::is_ascii_whitespace).filter(|it| !it.is_empty()).nth(1);
+                self.delimiter = delimiter.unwrap_or(b";").to_vec();
+            } else if word.starts_with('\\') || CLIENT_COMMANDS.contains(&word) {
+                self.cursor.take_line();
+                return Ok(Some(Item::ClientCommand(word.to_owned())));
+            } else if LINE_COMMENTS.iter().any(|it| start.starts_with(it)) {
+                return Ok(Some(self.line_comment()));
+            } else if starts_comment(rest) {
+                self.cursor.skip(2);
+                let (text, is_closed) =
+                    self.cursor.take_until(|it| Some(it.windows(2).position(|it| it == b"*/")? + 2))?;
+                let comment = Item::Comment(String::from_utf8_lossy(&text).into_owned());
+                return Ok(Some(if is_closed { comment } else { Item::Unfinished }));
+            } else {
+                return self.statement(word == "use").map(Some);
             }
-            line = self.lines.read()?.ok_or_else(|| truncated(LAST_LINE))?;
         }
-        if sql.starts_with(b"/*!50003 SET sql_mode") {
-            self.has_escapes = !String::from_utf8_lossy(&sql).contains("NO_BACKSLASH_ESCAPES");
-        }
-        self.is_complete |= !self.has_comments && sql == LAST_SETTING;
-        Ok(sql)
+        Ok(None)
     }
 
-    /// The position of the delimiter that ends a line. `open` is the unclosed quote, or `*` in a comment.
-    fn end_of_statement(&self, line: &[u8], open: &mut Option<u8>) -> Option<usize> {
-        let (mut at, mut end) = (0, None);
+    fn line_comment(&mut self) -> Item {
+        let text = String::from_utf8_lossy(&self.cursor.take_line()).into_owned();
+        if let Some((_, name)) = text.split_once(" Database: ").filter(|_| text.starts_with("-- Host: ")) {
+            self.suggest(name.trim());
+        }
+        Item::Comment(text)
+    }
+
+    fn suggest(&mut self, database: &str) {
+        if !self.is_selected && !database.is_empty() {
+            self.database = Some(database.to_owned());
+        }
+    }
+
+    /// The client needs no delimiter after `USE`, which `ends_with_line`.
+    fn statement(&mut self, ends_with_line: bool) -> Result<Item, SourceError> {
+        let mut scanner = Scanner { delimiter: &self.delimiter, has_escapes: self.has_escapes, open: None };
+        let (mut sql, is_finished) =
+            self.cursor.take_until(|line| scanner.end_in(line).or(ends_with_line.then_some(line.len())))?;
+        if !is_finished {
+            return Ok(Item::Unfinished);
+        }
+        sql.truncate(sql.strip_suffix(self.delimiter.as_slice()).unwrap_or(&sql).len());
+        let kind = Kind::of(&sql);
+        match &kind {
+            Kind::Use(name) => (self.database, self.is_selected) = (Some(name.clone()), true),
+            Kind::CreateDatabase(name) | Kind::Table { database: Some(name), .. } => self.suggest(name),
+            Kind::Set if find(&head(&sql), &["sql_mode", "="]).is_some() => {
+                self.has_escapes = !String::from_utf8_lossy(&sql).contains("NO_BACKSLASH_ESCAPES");
+            }
+            _ => {}
+        }
+        Ok(Item::Statement(kind, sql))
+    }
+}
+
+/// Whether a comment starts here that the server does not execute.
+fn starts_comment(text: &[u8]) -> bool {
+    text.strip_prefix(b"/*").is_some_and(|next| !next.starts_with(b"!") && !next.starts_with(b"M!"))
+}
+
+/// The lexical state between the lines of a statement.
+struct Scanner<'a> {
+    delimiter: &'a [u8],
+    has_escapes: bool,
+    /// The unclosed quote, or `*` in a comment.
+    open: Option<u8>,
+}
+
+impl Scanner<'_> {
+    /// The position after the first delimiter in a line.
+    fn end_in(&mut self, line: &[u8]) -> Option<usize> {
+        let mut at = 0;
         while let Some(rest @ [first, ..]) = line.get(at..) {
             let length;
-            (*open, length) = match (*open, rest) {
+            (self.open, length) = match (self.open, rest) {
                 (Some(b'*'), [b'*', b'/', ..]) => (None, 2),
-                (Some(b'\'' | b'"'), [b'\\', ..]) if self.has_escapes => (*open, 2),
+                (Some(b'\'' | b'"'), [b'\\', ..]) if self.has_escapes => (self.open, 2),
                 (Some(quote), _) => (Some(quote).filter(|it| it != first || *it == b'*'), 1),
-                (None, [b'#', ..] | [b'-', b'-', b' ' | b'\t' | b'\n', ..]) => break,
-                (None, [b'/', b'*', next @ ..]) if !next.starts_with(b"!") && !next.starts_with(b"M!") => {
-                    (Some(b'*'), 2)
-                }
-                (None, _) if rest.starts_with(&self.delimiter) => {
-                    end = Some(at);
-                    (None, self.delimiter.len())
-                }
-                (None, _) => {
-                    end = end.filter(|_| first.is_ascii_whitespace());
-                    (Some(*first).filter(|it| b"'\"`".contains(it)), 1)
-                }
+                (None, _) if rest.starts_with(self.delimiter) => return Some(at + self.delimiter.len()),
+                (None, [b'#', ..] | [b'-', b'-', b' ' | b'\t' | b'\r' | b'\n', ..]) => break,
+                (None, _) if starts_comment(rest) => (Some(b'*'), 2),
+                (None, _) => (Some(*first).filter(|it| b"'\"`".contains(it)), 1),
             };
             at += length;
         }
-        end.filter(|_| open.is_none())
+        None
     }
 }

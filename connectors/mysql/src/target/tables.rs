@@ -58,46 +58,59 @@ impl Creator<'_> {
         Ok(Some(self.plan.names.in_message(failure.about(&object.label()).object_fault()?)))
     }
 
-    /// Creates the table with only the essence of each part that has a refusal, in place of the previous attempt.
-    fn attempt(&mut self, full: &Layout, refusals: &[Option<String>]) -> Result<Result<Object, String>, SourceError> {
-        let mut layout = full.clone();
-        for (part, _) in layout.parts.iter_mut().zip(refusals).filter(|(_, refusal)| refusal.is_some()) {
-            part.sql = part.essence();
-        }
-        let object = Object { kind: Kind::Table, sql: layout.statement(), name: layout.name, context: None };
-        self.session.execute(self.plan.as_loaded(&object).drop_statement())?;
-        Ok(self.create(&object)?.map_or(Ok(object), Err))
-    }
-
     fn reduce(&mut self, table: &Object, reason: &str) -> Result<Option<(Object, Vec<Difference>)>, SourceError> {
-        let full = Layout::parse(&table.name, &table.sql);
-        let refusals = self.find_refusals(&full, reason)?;
-        let lost =
-            full.parts.iter().zip(&refusals).filter_map(|(part, it)| Some(difference(&table.name, part, it.clone()?)));
-        Ok(self.attempt(&full, &refusals)?.ok().map(|reduced| (reduced, lost.collect())))
+        let object = |sql| Object { kind: Kind::Table, sql, name: table.name.clone(), context: None };
+        let reduced = reduce(&Layout::parse(&table.name, &table.sql), reason, &mut |sql| {
+            self.session.execute(self.plan.as_loaded(table).drop_statement())?;
+            self.create(&object(sql))
+        })?;
+        Ok(reduced.map(|(sql, lost)| (object(sql), lost)))
     }
+}
 
-    /// Usually one part is at fault. Otherwise, parts are added to the bare columns until no further one is accepted.
-    fn find_refusals(&mut self, full: &Layout, reason: &str) -> Result<Vec<Option<String>>, SourceError> {
-        let count = full.parts.len();
-        for suspect in (0..count).rev() {
-            let refusals: Vec<_> = (0..count).map(|at| (at == suspect).then(|| reason.to_owned())).collect();
-            if self.attempt(full, &refusals)?.is_ok() {
-                return Ok(refusals);
-            }
+/// Creates a table in place of the previous attempt, and returns the server's reason if it refuses.
+type Attempt<'a> = dyn FnMut(Vec<u8>) -> Result<Option<String>, SourceError> + 'a;
+
+/// The statement with which a table was created, and what it lacks.
+type Reduced = (Vec<u8>, Vec<Difference>);
+
+/// Creates a table that was refused for `reason`, with as many of its parts as the server accepts.
+pub(crate) fn reduce(full: &Layout, reason: &str, attempt: &mut Attempt<'_>) -> Result<Option<Reduced>, SourceError> {
+    let refusals = find_refusals(full, reason, attempt)?;
+    let lost =
+        full.parts.iter().zip(&refusals).filter_map(|(part, it)| Some(difference(&full.name, part, it.clone()?)));
+    let sql = without(full, &refusals);
+    Ok(attempt(sql.clone())?.is_none().then(|| (sql, lost.collect())))
+}
+
+/// The statement with only the essence of each part that has a refusal.
+fn without(full: &Layout, refusals: &[Option<String>]) -> Vec<u8> {
+    let mut layout = full.clone();
+    for (part, _) in layout.parts.iter_mut().zip(refusals).filter(|(_, refusal)| refusal.is_some()) {
+        part.sql = part.essence();
+    }
+    layout.statement()
+}
+
+/// Usually one part is at fault. Otherwise, parts are added to the bare columns until no further one is accepted.
+fn find_refusals(full: &Layout, reason: &str, attempt: &mut Attempt<'_>) -> Result<Vec<Option<String>>, SourceError> {
+    let count = full.parts.len();
+    for suspect in (0..count).rev() {
+        let refusals: Vec<_> = (0..count).map(|at| (at == suspect).then(|| reason.to_owned())).collect();
+        if attempt(without(full, &refusals))?.is_none() {
+            return Ok(refusals);
         }
-        let mut refusals = vec![Some(reason.to_owned()); count];
-        loop {
-            let open: Vec<usize> =
-                refusals.iter().enumerate().filter(|(_, it)| it.is_some()).map(|(at, _)| at).collect();
-            for &at in &open {
-                refusals.splice(at..=at, [None]);
-                let refusal = self.attempt(full, &refusals)?.err();
-                refusals.splice(at..=at, [refusal]);
-            }
-            if refusals.iter().flatten().count() == open.len() {
-                return Ok(refusals);
-            }
+    }
+    let mut refusals = vec![Some(reason.to_owned()); count];
+    loop {
+        let open: Vec<usize> = refusals.iter().enumerate().filter(|(_, it)| it.is_some()).map(|(at, _)| at).collect();
+        for &at in &open {
+            refusals.splice(at..=at, [None]);
+            let refusal = attempt(without(full, &refusals))?;
+            refusals.splice(at..=at, [refusal]);
+        }
+        if refusals.iter().flatten().count() == open.len() {
+            return Ok(refusals);
         }
     }
 }

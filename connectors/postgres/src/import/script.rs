@@ -1,9 +1,12 @@
 //! Splits a script of any size into statements, `COPY` rows, comments and `psql` commands.
 
-use strongroom_connector::dump::{Lines, truncated};
+use strongroom_connector::dump::survey::{UNNAMED, unfinished};
+use strongroom_connector::dump::{Cursor, Lines};
 use strongroom_connector::source::SourceError;
 
-const LAST_LINE: &str = "PostgreSQL database dump complete";
+/// Enough words to classify a statement, and enough bytes for them.
+const WORDS_MAX: usize = 5;
+const HEAD_BYTES: usize = 512;
 
 pub(super) enum Item {
     Comment(String),
@@ -12,59 +15,95 @@ pub(super) enum Item {
     Statement(Vec<u8>),
     /// A statement whose rows must be read next.
     Copy(Vec<u8>),
+    /// The script ends inside a statement or a comment.
+    Unfinished,
 }
 
 pub(super) struct Script {
-    lines: Lines,
-    /// The line in which the last item starts.
-    pub(super) line: u64,
+    cursor: Cursor,
     has_escapes: bool,
-    is_complete: bool,
+    /// The database that the last `\connect` has named.
+    pub(super) database: String,
+}
+
+/// The first words of a statement in upper case, each followed by a space.
+pub(super) fn head(sql: &[u8]) -> String {
+    let text = String::from_utf8_lossy(sql.get(..HEAD_BYTES).unwrap_or(sql)).to_ascii_uppercase();
+    text.trim_end_matches(';').split_whitespace().take(WORDS_MAX).flat_map(|word| [word, " "]).collect()
+}
+
+/// The name with which a text starts, without its quotes.
+pub(super) fn first_name(text: &str) -> String {
+    let text = text.trim_start();
+    let Some(quoted) = text.strip_prefix('"') else {
+        return text.split([' ', '\t', '\n', ';']).next().unwrap_or_default().to_owned();
+    };
+    quoted.replace("\"\"", "\0").split('"').next().unwrap_or_default().replace('\0', "\"")
+}
+
+/// The database in the arguments of `\connect`; `None` if it stays the same.
+fn connected_database(arguments: &str) -> Option<String> {
+    let name = first_name(arguments.trim_start().trim_start_matches("-reuse-previous=on"));
+    // `pg_dump` writes a connection string for a name with unusual characters.
+    let inner = name.strip_prefix("dbname='").and_then(|it| it.strip_suffix('\''));
+    let name = inner.map_or_else(|| name.clone(), |it| it.replace("\\'", "'").replace("\\\\", "\\"));
+    (!["", "-"].contains(&name.as_str())).then_some(name)
 }
 
 impl Script {
-    pub(super) const fn new(lines: Lines) -> Self {
-        Self { lines, line: 0, has_escapes: false, is_complete: false }
+    pub(super) fn new(lines: Lines) -> Self {
+        Self { cursor: Cursor::new(lines), has_escapes: false, database: UNNAMED.to_owned() }
     }
 
-    /// The next item. The end of a truncated script is an error.
+    /// The line in which the last item starts.
+    pub(super) const fn line(&self) -> u64 {
+        self.cursor.item_line()
+    }
+
     pub(super) fn read(&mut self) -> Result<Option<Item>, SourceError> {
-        let Some(mut sql) = self.lines.read()? else {
-            return if self.is_complete { Ok(None) } else { Err(truncated(LAST_LINE)) };
+        if !self.cursor.next_item()? {
+            return Ok(None);
+        }
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
+        let is_comment = match self.cursor.rest() {
+            [b'-', b'-', ..] => return Ok(Some(Item::Comment(text(&self.cursor.take_line())))),
+            [b'\\', ..] => return Ok(Some(self.command())),
+            rest => rest.starts_with(b"/*"),
         };
-        self.line = self.lines.number();
-        match sql.trim_ascii() {
-            text @ ([] | [b'-', b'-', ..]) => {
-                self.is_complete |= text.ends_with(LAST_LINE.as_bytes());
-                return Ok(Some(Item::Comment(String::from_utf8_lossy(text).into_owned())));
-            }
-            text @ [b'\\', ..] => {
-                let name = text.split(u8::is_ascii_whitespace).next().unwrap_or_default();
-                return Ok(Some(Item::ClientCommand(String::from_utf8_lossy(name).into_owned())));
-            }
-            _ => {}
+        let mut scanner = Scanner { has_escapes: self.has_escapes, is_comment, ..Scanner::default() };
+        let (sql, true) = self.cursor.take_until(|line| scanner.end_in(line))? else {
+            return Ok(Some(Item::Unfinished));
+        };
+        if is_comment {
+            return Ok(Some(Item::Comment(text(&sql))));
         }
-        let mut scanner = Scanner { has_escapes: self.has_escapes, ..Scanner::default() };
-        let mut is_finished = scanner.ends_statement(&sql);
-        while !is_finished {
-            let line = self.required_line()?;
-            is_finished = scanner.ends_statement(&line);
-            sql.extend(line);
+        let head = head(&sql);
+        if let Some(value) = head.strip_prefix("SET STANDARD_CONFORMING_STRINGS ") {
+            self.has_escapes = value.contains("OFF");
         }
-        if let Some(value) = sql.strip_prefix(b"SET standard_conforming_strings = ") {
-            self.has_escapes = value.starts_with(b"off");
+        if head.starts_with("COPY ") && text(&sql).to_ascii_uppercase().ends_with(" FROM STDIN;") {
+            self.cursor.take_line();
+            return Ok(Some(Item::Copy(sql)));
         }
-        let has_rows = sql.starts_with(b"COPY ") && sql.trim_ascii_end().ends_with(b" FROM stdin;");
-        Ok(Some(if has_rows { Item::Copy(sql) } else { Item::Statement(sql) }))
+        Ok(Some(Item::Statement(sql)))
+    }
+
+    fn command(&mut self) -> Item {
+        let line = self.cursor.take_line();
+        let line = String::from_utf8_lossy(line.trim_ascii_end());
+        let (name, arguments) = line.split_once(char::is_whitespace).unwrap_or((&line, ""));
+        if let Some(database) = connected_database(arguments).filter(|_| ["\\connect", "\\c"].contains(&name)) {
+            self.database = database;
+        }
+        Item::ClientCommand(name.to_owned())
     }
 
     /// The next row of a `COPY`.
     pub(super) fn row(&mut self) -> Result<Option<Vec<u8>>, SourceError> {
-        Ok(Some(self.required_line()?).filter(|line| line != b"\\.\n"))
-    }
-
-    fn required_line(&mut self) -> Result<Vec<u8>, SourceError> {
-        self.lines.read()?.ok_or_else(|| truncated(LAST_LINE))
+        if !self.cursor.fill()? {
+            return Err(unfinished(self.line()));
+        }
+        Ok(Some(self.cursor.take_line()).filter(|line| !matches!(line.as_slice(), b"\\.\n" | b"\\.")))
     }
 }
 
@@ -72,6 +111,8 @@ impl Script {
 #[derive(Default)]
 struct Scanner {
     has_escapes: bool,
+    /// Whether the item is a comment, and so ends with it.
+    is_comment: bool,
     /// What closes the open quote, and whether backslashes escape in it.
     quote: Option<(Vec<u8>, bool)>,
     comments: usize,
@@ -81,10 +122,11 @@ struct Scanner {
 }
 
 impl Scanner {
-    fn ends_statement(&mut self, mut rest: &[u8]) -> bool {
-        let mut last: &[u8] = &[];
-        while let Some(first) = rest.first() {
-            let length = match &self.quote {
+    /// The position in a line after which the item has ended.
+    fn end_in(&mut self, line: &[u8]) -> Option<usize> {
+        let (mut at, mut last): (usize, &[u8]) = (0, &[]);
+        while let Some(rest @ [first, ..]) = line.get(at..) {
+            at += match &self.quote {
                 Some((_, true)) if *first == b'\\' || rest.starts_with(b"\'\'") => 2,
                 Some((end, _)) if rest.starts_with(end) => self.quote.take().map_or(1, |(end, _)| end.len()),
                 Some(_) => 1,
@@ -105,9 +147,11 @@ impl Scanner {
                     token.len()
                 }
             };
-            rest = rest.get(length..).unwrap_or_default();
+            if (self.is_comment || last == b";") && self.comments + self.parentheses + self.blocks == 0 {
+                return Some(at);
+            }
         }
-        last == b";" && self.comments + self.parentheses + self.blocks == 0
+        None
     }
 
     fn follow(&mut self, token: &[u8], last: &[u8]) {

@@ -26,6 +26,15 @@ pub fn rejected(engine: &str, message: impl std::fmt::Display) -> SourceError {
     SourceError::engine(Code::Usage, engine, message.to_string())
 }
 
+/// The warning for a source whose sessions have another time zone than UTC. `statement` would set that zone.
+#[doc(hidden)]
+pub fn zone_warning(zone: &str, statement: &str) -> Option<String> {
+    let is_utc = ["UTC", "GMT", "UCT", "Universal", "Zulu", "+00:00"].contains(&zone.trim_start_matches("Etc/"));
+    (!is_utc).then(|| {
+        format!("times are shown and compared in UTC, but the source uses {zone}. To change that: {statement}")
+    })
+}
+
 /// A value as text. Binary data and invalid UTF-8 become hexadecimal digits after `\x`.
 pub fn value_text(bytes: &[u8], is_binary: bool) -> String {
     match std::str::from_utf8(bytes) {

@@ -163,6 +163,17 @@ impl Scratch {
     }
 }
 
+/// The output of a server's `--version`; `None` if the user as which sandboxes run can't start it.
+#[doc(hidden)]
+pub fn version_of(server: &Path) -> Option<String> {
+    let mut command = Command::new(server);
+    if geteuid().is_root() {
+        command.uid(NOBODY).gid(NOBODY);
+    }
+    let output = command.args(["--no-defaults", "--version"]).current_dir("/").stdin(Stdio::null()).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
 /// The lock file gets its name only when it is held.
 fn lock(directory: &Path) -> std::io::Result<File> {
     let unnamed = directory.join(format!("{LOCK}.new"));

@@ -6,6 +6,7 @@ use strongroom_model::failure::Failure;
 use crate::Client;
 use crate::govern::keys::change::{ChangeOptions, KeyChange, Request};
 use crate::govern::policy::Terms;
+use crate::protect::import::{Import, ImportRequest};
 use crate::sources::NewSource;
 use crate::sources::add::Addition;
 
@@ -18,6 +19,13 @@ impl<'a> KeyChange<'a> {
         may_create: bool,
     ) -> Result<Self, Failure> {
         Self::plan_with(client, keyring, request, ChangeOptions { will_apply: may_create, starts_epoch: false })
+    }
+}
+
+impl<'a> Import<'a> {
+    /// Reads every file to its end. Nothing is changed.
+    pub fn plan(client: &'a Client, request: &'a ImportRequest<'a>) -> Result<Self, Failure> {
+        Self::plan_with(client, request, None)
     }
 }
 

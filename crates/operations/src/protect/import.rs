@@ -6,29 +6,36 @@
 //!
 //! The capture is an ordinary run, so it is encrypted, placed and audited like any other.
 
+mod bad_files;
 mod date;
 mod destination;
+mod order;
 mod sandbox;
+mod store;
+mod written_date;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 pub use date::DateOrigin;
 use serde::Serialize;
-use strongroom_agent_state::imports::{DumpEntry, StagedDump};
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
+use strongroom_retention::rules::Entry;
 
+use self::bad_files::BadFiles;
 use self::destination::Destination;
-use self::sandbox::Dump;
+use self::sandbox::{Dump, Place};
+use self::store::Store;
 use crate::Client;
 use crate::govern::policy::Terms;
-use crate::installation::agents::{BackupReport, BackupRequest};
-use crate::installation::client::new_run;
+use crate::installation::agents::BackupReport;
 use crate::installation::file_lock::{self, LockedResource};
+use crate::read::reader::SelectedSnapshot;
 
 /// The snapshots that a new source keeps unless it is given a retention: in effect, all.
 pub const DUMPS_KEPT_DEFAULT: u32 = 100_000;
@@ -89,7 +96,7 @@ pub struct DumpReport {
 
 /// Files that are complete and dated, and a source that can take them.
 pub struct Import<'a> {
-    client: &'a Client,
+    place: Place<'a>,
     request: &'a ImportRequest<'a>,
     destination: Destination<'a>,
     dumps: Vec<Dump<'a>>,
@@ -98,61 +105,106 @@ pub struct Import<'a> {
 }
 
 impl<'a> Import<'a> {
-    /// Reads every file to its end. Nothing is changed.
-    pub fn plan(client: &'a Client, request: &'a ImportRequest<'a>) -> Result<Self, Failure> {
+    /// Reads every file to its end. Nothing is changed. `database` selects one of several in a file.
+    #[doc(hidden)]
+    pub fn plan_with(
+        client: &'a Client,
+        request: &'a ImportRequest<'a>,
+        database: Option<&str>,
+    ) -> Result<Self, Failure> {
+        if request.taken.is_some() && request.files.len() > 1 {
+            let what = format!("--taken gives one date, but there are {} files", request.files.len());
+            return Err(Failure::new(Code::Usage, what).advise("Import them one at a time, or use --date-from."));
+        }
         let mut destination = Destination::find(client, request)?;
-        let mut dated = Vec::new();
+        let place = Place { client, agent: destination.folder.clone(), parent: request.sandbox_dir };
+        let (mut dated, mut bad) = (Vec::new(), BadFiles::default());
         for path in request.files {
-            let dump = Dump::read(client, path)?;
-            destination.admit(&dump)?;
-            let (taken, date_from) = date::of(request, path, dump.header.written.as_deref(), client.clock.wall())?;
-            let report = DumpReport {
-                file: path.display().to_string(),
-                taken,
-                date_from,
-                already_imported: false,
-                forgotten_by_retention: false,
-                findings: Vec::new(),
-                backup: None,
-            };
+            let Some(dump) = bad.keep(Dump::read(&place, path, database, destination.engine())) else { continue };
+            destination.prepare(&dump)?;
+            let found = date::of(request, path, dump.header.written.as_deref(), client.clock.wall());
+            let Some((taken, date_from)) = bad.keep(destination.admit(&dump).and(found)) else { continue };
+            let (file, findings) = (path.display().to_string(), Vec::new());
+            let (already_imported, forgotten_by_retention) = (false, false);
+            let report =
+                DumpReport { file, taken, date_from, already_imported, forgotten_by_retention, findings, backup: None };
             dated.push((dump, report));
         }
         dated.sort_by_key(|(_, report)| report.taken);
         let imported = destination.imports.dumps.iter();
         let mut known: Vec<(WallTime, String)> = imported.map(|it| (it.taken, it.digest.clone())).collect();
-        let mut newest = destination.newest().map(|time| (time, format!("the newest snapshot of {}", request.source)));
+        let named = |it: &Entry| (it.taken, format!("snapshot {} of {}", text::short(it.snapshot), request.source));
+        let mut owners: BTreeMap<WallTime, String> = destination.snapshots().iter().map(named).collect();
         for (dump, report) in &mut dated {
-            let identity = (report.taken, dump.file.digest.clone());
+            let identity = (report.taken, dump.digest());
             report.already_imported = known.contains(&identity);
             if !report.already_imported {
-                require_later(report, newest.replace((report.taken, report.file.clone())))?;
+                bad.keep(require_own_date(report, owners.insert(report.taken, report.file.clone())));
                 known.push(identity);
             }
         }
+        let new = || dated.iter().filter(|(_, report)| !report.already_imported);
+        if bad.has_unusable() && new().next().is_some() {
+            client.observer.remark(&format!("{}. Checking that the other files load.", bad.first()));
+            new().for_each(|(dump, report)| drop(bad.keep(dump.load(&place, report.taken))));
+        }
+        bad.conclude(request.files.len(), "nothing was imported")?;
+        let copies = destination.reordering(new().next().map(|(_, report)| report.taken))?.copies;
         let (dumps, mut reports): (Vec<_>, Vec<_>) = dated.into_iter().unzip();
-        let forgets_earlier = destination.forecast(&mut reports);
-        crate::govern::erasure::imported::warn_of_erasures(client, request.source)?;
+        let forgets_earlier = destination.forecast(&mut reports, &copies);
         let report = ImportReport { source: request.source.to_owned(), dumps: reports, forgets_earlier, done: false };
-        Ok(Self { client, request, destination, dumps, report })
+        let mut import = Self { place, request, destination, dumps, report };
+        import.check_copies(&copies)?;
+        crate::govern::erasure::imported::warn_of_erasures(client, request.source)?;
+        Ok(import)
     }
 
-    /// Loads each new dump and, unless this is a plan, stores it. It stops at the first failure, because no older dump
-    /// can be added after a newer one.
+    /// Checks that these later snapshots can be stored again and then forgotten, and announces it.
+    fn check_copies(&mut self, copies: &[Entry]) -> Result<(), Failure> {
+        let (client, name, Some(first)) = (self.place.client, self.request.source, copies.first()) else {
+            return Ok(());
+        };
+        let later = text::plural(copies.len() as u64, "later dump", "later dumps");
+        let what = format!("{later} of {name} must be stored again, to keep the snapshots in the order of their dates");
+        if !self.report.forgets_earlier.is_empty() || self.report.dumps.iter().any(|it| it.forgotten_by_retention) {
+            let next =
+                format!("Keep every dump until then: strongroom source set {name} --keep last={DUMPS_KEPT_DEFAULT}");
+            return Err(Failure::new(Code::Usage, format!("{what}, and retention would forget some")).advise(next));
+        }
+        let explained = |failure: Failure| {
+            let next = failure.next().to_owned();
+            Failure::because(failure.code(), &what, failure).advise(next)
+        };
+        self.destination
+            .plan_to_forget(&copies.iter().map(|it| it.sequence).collect::<Vec<_>>(), true)
+            .map_err(explained)?;
+        SelectedSnapshot::open(client, &first.snapshot.to_string()).map_err(explained)?;
+        client.warn(format!("{what}. Their snapshots get new ids"));
+        Ok(())
+    }
+
+    /// Loads each new dump and, unless this is a plan, stores it. Files that don't load are reported at the end.
     pub fn run(self, is_plan: bool, on_dump: &mut dyn FnMut(&DumpReport)) -> Result<ImportReport, Failure> {
-        let Self { client, request, mut destination, dumps, mut report } = self;
+        let Self { place, request, destination, dumps, mut report } = self;
+        let (client, mut bad) = (place.client, BadFiles::default());
         let (lock, resource) = (destination.folder.path().join("import.lock"), LockedResource { name: "the import" });
         let _lock = (!is_plan).then(|| file_lock::exclusive(&lock, &resource, client.clock.as_ref())).transpose()?;
         if Destination::find(client, request)?.next_sequence != destination.next_sequence {
             let what = format!("another import has added to {} in the meantime", request.source);
             return Err(Failure::new(Code::Busy, what).advise("Run the same command again."));
         }
+        let mut store = (!is_plan).then(|| Store::new(&place, request, destination));
         for (dump, line) in dumps.iter().zip(&mut report.dumps).filter(|(_, line)| !line.already_imported) {
-            let (mut scratch, loaded) = dump.load(client, &destination.folder, request.sandbox_dir)?;
-            line.findings.clone_from(&loaded.findings);
-            if !is_plan {
-                let file = dump.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-                let staged = StagedDump { url: loaded.url, file, taken: line.taken, findings: loaded.findings };
-                let backup = capture(client, request.source, &mut destination, &dump.file.digest, staged)?;
+            let (mut scratch, staged) = match dump.load(&place, line.taken) {
+                Err(failure) if failure.code() == Code::DumpUnusable => {
+                    bad.keep::<()>(Err(failure));
+                    continue;
+                }
+                loaded => loaded?,
+            };
+            line.findings.clone_from(&staged.findings);
+            if let Some(store) = &mut store {
+                let backup = store.add(dump.digest(), staged)?;
                 let more = backup.details.findings.iter().filter(|it| it.severity != Severity::Info);
                 let more: Vec<Finding> = more.filter(|it| !line.findings.contains(it)).cloned().collect();
                 line.findings.extend(more);
@@ -161,38 +213,16 @@ impl<'a> Import<'a> {
             on_dump(line);
             scratch.remove().attempt(|| "can't remove the sandbox")?;
         }
+        store.map(Store::finish).transpose()?;
+        bad.conclude(dumps.len(), if is_plan { "the others can be imported" } else { "the others were imported" })?;
         Ok(ImportReport { done: !is_plan, ..report })
     }
 }
 
-/// A source's snapshots form a chain, in which dates must ascend.
-fn require_later(dump: &DumpReport, newest: Option<(WallTime, String)>) -> Result<(), Failure> {
-    let Some((time, other)) = newest.filter(|(time, _)| *time >= dump.taken) else { return Ok(()) };
-    let what = format!("{} ({}) is not newer than {other} ({})", dump.file, text::time(dump.taken), text::time(time));
-    Err(Failure::new(Code::Usage, what).advise(
-        "A source takes dumps oldest first. Correct the date with --taken or --date-from, or give another --source.",
-    ))
-}
-
-/// Has the agent take a snapshot of a loaded dump.
-fn capture(
-    client: &Client,
-    source: &str,
-    destination: &mut Destination<'_>,
-    digest: &str,
-    staged: StagedDump,
-) -> Result<BackupReport, Failure> {
-    let (id, agents) = (destination.register()?, &client.installation().agents);
-    let Destination { folder, imports, next_sequence, .. } = destination;
-    let what = || format!("can't save the imports of {source}");
-    agents.wait_until_idle(client, source)?;
-    imports.dumps.push(DumpEntry { sequence: *next_sequence, digest: digest.to_owned(), taken: staged.taken });
-    imports.staged = Some(staged);
-    folder.set_imports(id, Some(imports)).attempt(what)?;
-    let backup = agents.backup(client, &BackupRequest { source, ..BackupRequest::default() }, new_run(client)?);
-    imports.staged = None;
-    let saved = folder.set_imports(id, Some(imports)).attempt(what);
-    let backup = backup?;
-    *next_sequence = backup.totals.sequence + 1;
-    saved.map(|()| backup)
+/// A date selects one snapshot, so two dumps can't share it.
+fn require_own_date(dump: &DumpReport, other: Option<String>) -> Result<(), Failure> {
+    let Some(other) = other else { return Ok(()) };
+    let what = format!("{} has the same date as {other}: {}", dump.file, text::time(dump.taken));
+    Err(Failure::new(Code::Usage, what)
+        .advise("Correct the date with --taken or --date-from, or give another --source."))
 }

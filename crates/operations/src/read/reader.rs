@@ -18,7 +18,7 @@ use strongroom_agent_state::folder::AgentFolder;
 use strongroom_backup::snapshot::profile::OmittedColumns;
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
-use strongroom_model::failure::Failure;
+use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_proto::operators::v1::SnapshotRow;
 use strongroom_repository::decrypted::OpenRepository;
@@ -259,6 +259,15 @@ impl SelectedSnapshot {
         note_erasures(client, &snapshot);
         let source = reader.manifests().name(snapshot.manifest.head().source);
         Ok(Self { snapshot, source, may_switch_depot: false, reader })
+    }
+
+    /// What the snapshot records of its server and database.
+    #[doc(hidden)]
+    pub fn metadata(&self) -> Result<strongroom_connector::source::SourceMetadata, Failure> {
+        let what = || "can't read the snapshot's metadata";
+        let blobs = self.snapshot.view()?.native_blobs().attempt(what)?;
+        let metadata = blobs.iter().find(|blob| blob.role == "facts").map(|blob| serde_json::from_slice(&blob.content));
+        Ok(metadata.transpose().attempt(what)?.unwrap_or_default())
     }
 
     /// Opens the snapshot that a selector names.

@@ -28,6 +28,16 @@ pub struct Addition {
     pub is_reachable: bool,
 }
 
+/// The policy to which a source's `terms` are applied. It has a copy in each further store of its agent's jurisdiction.
+#[doc(hidden)]
+pub fn default_policy(client: &Client, jurisdiction: &str, terms: &Terms) -> Result<BackupPolicy, Failure> {
+    let mut default = stored_policy::contract(jurisdiction)?;
+    if terms.jurisdictions.is_empty() && terms.forbidden.is_empty() {
+        default.copies += client.installation().host.further_stores(client, jurisdiction);
+    }
+    Ok(default)
+}
+
 impl Addition {
     /// Validates a source and its policy. For continuous protection, the server must be ready.
     pub fn plan_with(
@@ -66,10 +76,7 @@ impl Addition {
         let keys = crate::govern::keys::domain::newest(&coordinator.key_sets()?, keyring).keys();
         drop(coordinator);
         let jurisdiction = topology.jurisdiction_of_agent(agent)?;
-        let mut default = policy::switched(stored_policy::contract(jurisdiction)?, is_continuous);
-        if terms.jurisdictions.is_empty() && terms.forbidden.is_empty() {
-            default.copies += client.installation().host.further_stores(client, jurisdiction);
-        }
+        let default = policy::switched(default_policy(client, jurisdiction, terms)?, is_continuous);
         let policy = policy::initial(default, terms, Context { places: &topology.places, now: client.clock.wall() })?;
         terms.warn_of_zones(client);
         let steps = crate::govern::policy_change::validate(client, name, &policy, &mut topology)?;

@@ -177,6 +177,19 @@ impl ForgetPlan {
         Ok(plan)
     }
 
+    /// Plans to forget these snapshots of one source.
+    pub(crate) fn of_sequences(subject: &Subject, sequences: &[u64]) -> Result<Self, Failure> {
+        sequences.iter().try_for_each(|sequence| one(subject, *sequence, &mut Vec::new()).map(drop))?;
+        let changes = Change::forgetting(sequences, None).map(|change| (subject.state.source, change)).collect();
+        Ok(Self {
+            sources: Vec::new(),
+            trash_ms: subject.state.expiry.trash_ms,
+            done: false,
+            changes,
+            accepted: Vec::new(),
+        })
+    }
+
     /// The number of snapshots that it forgets.
     pub fn forgotten(&self) -> u64 {
         let count = |change: &Change| if let Change::Forget { sequences, .. } = change { sequences.count() } else { 0 };

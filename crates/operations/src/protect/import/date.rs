@@ -1,7 +1,7 @@
 //! Determines when a dump was made.
 
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use jiff::tz::TimeZone;
 use serde::Serialize;
@@ -12,6 +12,7 @@ use strongroom_model::failure::Failure;
 use strongroom_model::text;
 
 use super::ImportRequest;
+use super::written_date::{Order, Reading, readings};
 use crate::installation::bad_value::BadValue;
 
 /// Where a dump's date comes from.
@@ -20,7 +21,7 @@ use crate::installation::bad_value::BadValue;
 pub enum DateOrigin {
     /// The time that the tool wrote into it.
     Dump,
-    /// The name of the file.
+    /// The name of the file, or of its directory.
     Name,
     /// The file's modification time. A copy changes it, so it is never the default.
     Mtime,
@@ -40,6 +41,28 @@ impl DateOrigin {
     }
 }
 
+/// The directories above a file whose names may have its date, as in 2024/03/05/cmdb.sql.
+const DIRECTORIES_MAX: usize = 3;
+
+/// The readings of the date in a file's name, or else in those of the nearest directories.
+fn in_path(path: &Path) -> Vec<Reading> {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let mut text = String::new();
+    let mut found = path.iter().rev().take(DIRECTORIES_MAX + 1).map(|name| {
+        text = format!("{}/{text}", name.to_string_lossy());
+        readings(&text)
+    });
+    found.find(|it| !it.is_empty()).unwrap_or_default()
+}
+
+/// The order of day and month that the other names of the same form in the batch prove, as 25-03-2024 does.
+fn proven_order(path: &Path, batch: &[PathBuf]) -> Option<Order> {
+    let form = |path: &Path| path.to_string_lossy().replace(|it: char| it.is_ascii_digit(), "");
+    let clear = batch.iter().filter(|it| form(it) == form(path)).map(|it| in_path(it)).filter(|it| it.len() == 1);
+    let mut orders = clear.filter_map(|it| it.first()?.order);
+    orders.next().filter(|first| orders.all(|it| it == *first))
+}
+
 /// The date of a file, and its origin unless it was given.
 pub(super) fn of(
     request: &ImportRequest<'_>,
@@ -50,69 +73,44 @@ pub(super) fn of(
     let local = text::zoned(now, TimeZone::system());
     let parse = |text: &str| parse_moment(text, &local, jiff::tz::db()).map(|moment| moment.first);
     let refuse = |what: String, next: &str| Failure::new(Code::Usage, what).advise(next);
-    let from = |origin| {
-        let time = match origin {
-            DateOrigin::Dump => {
-                // An abbreviation such as CEST or IST names no zone, so that of this host applies.
-                let is_clear = |word: &&str| !word.starts_with(char::is_alphabetic) || ["UTC", "GMT"].contains(word);
-                parse(&written?.split_whitespace().filter(is_clear).collect::<Vec<_>>().join(" ")).ok()?
+    let times = |origin| -> Vec<WallTime> {
+        let mut found = match origin {
+            DateOrigin::Dump => readings(written.unwrap_or_default()),
+            DateOrigin::Name => in_path(path),
+            DateOrigin::Mtime => {
+                return Vec::from_iter(path.metadata().map(|it| WallTime(it.mtime().saturating_mul(1_000_000))));
             }
-            DateOrigin::Name => parse(&in_name(&path.file_name()?.to_string_lossy())?).ok()?,
-            DateOrigin::Mtime => WallTime(path.metadata().ok()?.mtime().saturating_mul(1_000_000)),
         };
-        Some((time, Some(origin)))
-    };
-    let found = match (request.taken, request.date_from) {
-        (Some(_), _) if request.files.len() > 1 => {
-            let what = format!("--taken gives one date, but there are {} files", request.files.len());
-            return Err(refuse(what, "Import them one at a time, oldest first, or use --date-from."));
+        if origin == DateOrigin::Name
+            && found.len() > 1
+            && let Some(order) = proven_order(path, request.files)
+        {
+            found.retain(|it| it.order == Some(order));
         }
-        (Some(text), _) => Some((parse(text).map_err(|error| BadValue::new("taken", text, error))?, None)),
-        (None, Some(origin)) => from(origin),
-        (None, None) => from(DateOrigin::Dump).or_else(|| from(DateOrigin::Name)),
+        found.iter().filter_map(|it| parse(&it.text).ok()).collect()
     };
-    match found {
-        None => Err(refuse(
-            format!("the date of {} is unknown", path.display()),
-            "Give --taken TIME, put a date such as 2024-03-05 into its name, or use its file time: --date-from mtime.",
-        )),
-        Some((time, _)) if time > now || time.0 <= 0 => Err(refuse(
+    let origins = request.date_from.map_or(vec![DateOrigin::Dump, DateOrigin::Name], |it| vec![it]);
+    let mut candidates: Vec<_> = origins.into_iter().map(|it| (times(it), Some(it))).collect();
+    if let Some(text) = request.taken {
+        candidates = vec![(vec![parse(text).map_err(|error| BadValue::new("taken", text, error))?], None)];
+    }
+    // A clear date comes before an ambiguous one.
+    let best = candidates.iter().filter(|(times, _)| !times.is_empty()).min_by_key(|(times, _)| times.len());
+    match best.map(|(times, origin)| (times.as_slice(), *origin)) {
+        Some((&[time], origin)) if time <= now && time.0 > 0 => Ok((time, origin)),
+        Some((&[time], _)) => Err(refuse(
             format!("the date of {}, {}, is not between 1970 and now", path.display(), text::time(time)),
             "Give --taken TIME, or set TZ to the time zone in which the dump was made.",
         )),
-        Some(found) => Ok(found),
+        Some((&[one, other], _)) => Err(refuse(
+            format!("the date of {} is ambiguous: {} or {}", path.display(), text::time(one), text::time(other)),
+            "Give --taken TIME, or write the year first in its name, as in 2024-03-05.",
+        )),
+        _ => Err(refuse(
+            format!("the date of {} is unknown", path.display()),
+            "Give --taken TIME, put a date such as 2024-03-05 into its name, or use its file time: --date-from mtime.",
+        )),
     }
-}
-
-/// The first date in a name that is written year first, with its time and zone if they follow.
-fn in_name(name: &str) -> Option<String> {
-    let is_digit = |c: char| c.is_ascii_digit();
-    name.char_indices().find_map(|(at, _)| {
-        let (before, mut rest) = name.split_at(at);
-        // In 05-03-2024_0210, the year ends the date.
-        let is_short_number = |part: &&str| part.len() == 2 && part.chars().all(is_digit);
-        let ends_date = before.rsplit(['-', '_', '.']).skip(1).take(2).filter(is_short_number).count() == 2;
-        (!ends_date && !before.ends_with(is_digit) && (rest.starts_with("19") || rest.starts_with("20")))
-            .then_some(())?;
-        let mut take = |width: usize| {
-            let text = rest.strip_prefix(['-', '_', '.', ':', ' ', 'T', 'h', 'm']).unwrap_or(rest);
-            let (digits, after) = text.split_at_checked(width).filter(|(digits, _)| digits.chars().all(is_digit))?;
-            rest = after;
-            Some(digits)
-        };
-        let date = format!("{}-{}-{}", take(4)?, take(2)?, take(2)?);
-        let [hour, minute, second] = [2; 3].map(|width| take(width).unwrap_or("00"));
-        let zone = if rest.starts_with(['+', '-']) { rest.split(['.', '_']).next().unwrap_or_default() } else { "" };
-        let is_offset = zone.chars().skip(1).filter(|c| *c != ':').map(is_digit).eq([true; 4]);
-        let zone = if rest.starts_with('Z') {
-            "UTC"
-        } else if is_offset {
-            zone
-        } else {
-            ""
-        };
-        (!rest.starts_with(is_digit)).then(|| format!("{date} {hour}:{minute}:{second} {zone}").trim_end().to_owned())
-    })
 }
 
 #[cfg(test)]
@@ -120,16 +118,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_dates_that_start_with_the_year_are_read() {
-        for (name, expected) in [
-            ("cmdb2-2024-03-05.sql.gz", Some("2024-03-05 00:00:00")),
-            ("20240305T021530Z.dump", Some("2024-03-05 02:15:30 UTC")),
-            ("cmdb_2024-03-05_06h25m.Tuesday.sql", Some("2024-03-05 06:25:00")),
-            ("cmdb-2024-03-05T02:00:00-05:00.sql", Some("2024-03-05 02:00:00 -05:00")),
-            ("cmdb-05-03-2024_0210.sql", None),
-            ("cmdb-1720240305.sql", None),
-        ] {
-            assert_eq!(in_name(name).as_deref(), expected, "{name}");
-        }
+    fn directories_and_the_other_names_of_a_batch_give_a_date() {
+        let first = |path: &str| in_path(Path::new(path)).pop().map(|it| it.text);
+        assert_eq!(first("/b/2020-01-01/2024-03-05_0200/db/cmdb.sql").as_deref(), Some("2024-03-05 02:00:00"));
+        assert_eq!(first("/b/2024/03/05.sql").as_deref(), Some("2024-03-05 00:00:00"));
+        let order = |names: &str| {
+            proven_order(Path::new("/a-05-03-2024"), &names.split(' ').map(PathBuf::from).collect::<Vec<_>>())
+        };
+        assert_eq!(order("/a-06-03-2024 /a-25-03-2024"), Some(Order::DayFirst));
+        assert_eq!([order("/b-25-03-2024"), order("/a-25-03-2024 /a-03-26-2024")], [None; 2]);
     }
 }

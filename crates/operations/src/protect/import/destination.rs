@@ -2,7 +2,8 @@
 
 use jiff::tz::TimeZone;
 use strongroom_agent_state::folder::AgentFolder;
-use strongroom_agent_state::imports::Imports;
+use strongroom_agent_state::imports::{DumpEntry, Imports};
+use strongroom_connector::Connector;
 use strongroom_core::error::Code;
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{SnapshotId, SourceId};
@@ -11,10 +12,12 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_retention::Sequences;
 use strongroom_retention::rules::{Entry, Rules};
 
+use super::order::Reordering;
 use super::sandbox::Dump;
 use super::{DUMPS_KEPT_DEFAULT, DumpReport, ImportRequest};
 use crate::Client;
 use crate::govern::retention::Subject;
+use crate::govern::retention::forget::ForgetPlan;
 use crate::installation::coordinator::Coordinator;
 use crate::installation::schedule::Schedule;
 use crate::read::profiles;
@@ -76,8 +79,8 @@ impl<'a> Destination<'a> {
         Ok(Self { next_sequence, url, id, existing: Some(subject), ..found })
     }
 
-    /// Checks a dump's engine. The first dump of a new source determines it.
-    pub(super) fn admit(&mut self, dump: &Dump<'_>) -> Result<(), Failure> {
+    /// Plans a new source, whose first dump determines its engine.
+    pub(super) fn prepare(&mut self, dump: &Dump<'_>) -> Result<(), Failure> {
         if self.url.is_empty() {
             continuous::require_level(self.client, FeatureLevel::GOVERNANCE, "an import")?;
             self.url = dump.loader.placeholder_url();
@@ -87,6 +90,11 @@ impl<'a> Destination<'a> {
             addition.policy.mark_imported();
             self.addition = Some(addition);
         }
+        Ok(())
+    }
+
+    /// Checks a dump's engine.
+    pub(super) fn admit(&self, dump: &Dump<'_>) -> Result<(), Failure> {
         let (name, engine) = (self.request.source, self.client.connector(&self.url)?.engine());
         if engine == dump.engine {
             return Ok(());
@@ -101,23 +109,61 @@ impl<'a> Destination<'a> {
         NewSource { name: Some(source), url: &self.url, password_file: None, profile, host_group: None, keyring }
     }
 
-    /// The date of the newest snapshot. The catalog's times are less exact than the agent's.
-    pub(super) fn newest(&self) -> Option<WallTime> {
-        let entry = self.existing.as_ref()?.history.last()?;
-        Some(self.imports.dumps.last().filter(|it| it.sequence == entry.sequence).map_or(entry.taken, |it| it.taken))
+    /// The source's engine, once it has a dump.
+    pub(super) fn engine(&self) -> Option<&'static str> {
+        self.client.connector(&self.url).ok().map(Connector::engine)
     }
 
-    /// Marks the new dumps that retention would forget, and returns the earlier snapshots that it would.
-    pub(super) fn forecast(&self, dumps: &mut [DumpReport]) -> Vec<SnapshotId> {
+    /// The snapshots that are not forgotten, with the dates of their dumps. The catalog's times are less exact.
+    pub(super) fn snapshots(&self) -> Vec<Entry> {
+        let Some(Subject { state, history, .. }) = &self.existing else { return Vec::new() };
+        let forgotten = state.deletions.tombstones().forgotten;
+        let dated = |it: &Entry| Entry { taken: self.dump_of(it).map_or(it.taken, |dump| dump.taken), ..*it };
+        history.iter().filter(|it| !forgotten.contains(it.sequence)).map(dated).collect()
+    }
+
+    /// The agent's record of a snapshot's dump. An agent that has lost its directory has none.
+    pub(super) fn dump_of(&self, entry: &Entry) -> Option<&DumpEntry> {
+        self.imports.dumps.get(self.imports.dumps.binary_search_by_key(&entry.sequence, |it| it.sequence).ok()?)
+    }
+
+    /// The steps that put the snapshots in order, before a dump of the date `inserted` is added.
+    pub(super) fn reordering(&self, inserted: Option<WallTime>) -> Result<Reordering, Failure> {
+        let (snapshots, name) = (self.snapshots(), self.request.source);
+        if snapshots.iter().all(|it| self.dump_of(it).is_some()) {
+            return Ok(Reordering::of(&snapshots, inserted));
+        }
+        if snapshots.last().zip(inserted).is_none_or(|(newest, inserted)| newest.taken < inserted) {
+            return Ok(Reordering::default());
+        }
+        let what = format!("this host has no record of the dumps in {name}, so it can only add newer ones");
+        Err(Failure::new(Code::Usage, what).advise("Import the older dumps with another --source."))
+    }
+
+    /// Plans to forget snapshots that have been stored again, or with `is_early` will be.
+    pub(super) fn plan_to_forget(&mut self, sequences: &[u64], is_early: bool) -> Result<Option<ForgetPlan>, Failure> {
+        let Some(subject) = self.existing.as_mut().filter(|_| !sequences.is_empty()) else { return Ok(None) };
+        if is_early {
+            subject.state.indispensable = Sequences::default();
+        }
+        ForgetPlan::of_sequences(subject, sequences).map(Some)
+    }
+
+    /// Marks the new dumps that retention would forget, and returns the earlier snapshots that it would. `copies` are
+    /// stored again among the new dumps.
+    pub(super) fn forecast(&self, dumps: &mut [DumpReport], copies: &[Entry]) -> Vec<SnapshotId> {
         let mut history = self.existing.as_ref().map(|it| it.history.clone()).unwrap_or_default();
-        let new: Vec<_> = dumps.iter_mut().filter(|it| !it.already_imported).zip(self.next_sequence..).collect();
+        let mut new: Vec<_> = dumps.iter_mut().filter(|it| !it.already_imported).map(|it| (it.taken, Ok(it))).collect();
+        new.extend(copies.iter().map(|it| (it.taken, Err(it.snapshot))));
+        new.sort_by_key(|(taken, _)| *taken);
+        let new: Vec<_> = new.into_iter().zip(self.next_sequence..).collect();
         if new.is_empty() {
             return Vec::new();
         }
-        history.extend(new.iter().map(|(dump, sequence)| Entry {
+        history.extend(new.iter().map(|((taken, _), sequence)| Entry {
             sequence: *sequence,
             snapshot: SnapshotId([0; 16]),
-            taken: dump.taken,
+            taken: *taken,
             is_complete: true,
             is_protected: true,
             is_ordered: true,
@@ -134,14 +180,15 @@ impl<'a> Destination<'a> {
             decided = history.iter().copied().zip(rules.decide(&history)).collect();
         }
         decided.retain(|(_, reason)| !reason.keeps());
-        for (dump, sequence) in new {
-            dump.forgotten_by_retention = decided.iter().any(|(entry, _)| entry.sequence == sequence);
+        let earlier = decided.iter().filter(|(entry, _)| entry.sequence < self.next_sequence);
+        let mut earlier: Vec<SnapshotId> = earlier.map(|(entry, _)| entry.snapshot).collect();
+        for ((_, dump), _) in new.into_iter().filter(|(_, at)| decided.iter().any(|(entry, _)| entry.sequence == *at)) {
+            match dump {
+                Ok(dump) => dump.forgotten_by_retention = true,
+                Err(snapshot) => earlier.push(snapshot),
+            }
         }
-        decided
-            .iter()
-            .filter(|(entry, _)| entry.sequence < self.next_sequence)
-            .map(|(entry, _)| entry.snapshot)
-            .collect()
+        earlier
     }
 
     /// Registers a new source, and returns the source's id.

@@ -14,7 +14,7 @@ const SNAPSHOT_UNCONFIRMED: &str = "snapshot_unconfirmed";
 /// The finding without its reasons, which the coordinator does not know.
 pub(super) fn finding(source: &SourceSeen) -> Option<Finding> {
     let (summary, name) = (&source.suspects, &source.name);
-    (!source.disabled && summary.unconfirmed.contains(summary.state.reported())).then(|| {
+    (!source.disabled && !source.imported && summary.unconfirmed.contains(summary.state.reported())).then(|| {
         let what = "its newest backup could not confirm that the data is current and complete";
         let next = format!("Correct the cause, then take a backup. To see the cause: strongroom show {name}@latest");
         Finding::attention(SNAPSHOT_UNCONFIRMED, format!("source {name}"), what, next)
