@@ -208,5 +208,5 @@ fn postgres_sorts_by_a_locale_that_the_host_has_not_generated() {
     place.run(&["init"]).done();
     place.run(&["import", "2024-03-05.sql", "--source", "cmdb"]).done();
     let (found, notes) = number(&place, "SELECT string_agg(lower(name), ' ' ORDER BY name) FROM site");
-    assert!(found == "arvika zürich åre öland" && !notes.contains("warning"), "{found} {notes}");
+    assert!(found == "arvika zürich åre öland" && !notes.contains("locale"), "{found} {notes}");
 }

@@ -19,7 +19,11 @@ pub(crate) struct MysqlDumps;
 
 impl DumpLoader for MysqlDumps {
     fn recognises(&self, file: &DumpFile) -> bool {
-        !file.head.contains(&0) && file.mentions(&["mysql", "mariadb", "/*!", "`", "auto_increment"])
+        self.first_sign(file).is_some()
+    }
+
+    fn first_sign(&self, file: &DumpFile) -> Option<usize> {
+        file.first_mention(&["mysql", "mariadb", "/*!", "`", "auto_increment"]).filter(|_| !file.head.contains(&0))
     }
 
     fn placeholder_url(&self) -> String {
@@ -35,7 +39,7 @@ impl DumpLoader for MysqlDumps {
                 Item::Unfinished if survey.databases.has_tables() || survey.completeness.has_started() => {
                     return Err(unfinished(script.line()));
                 }
-                Item::Unfinished | Item::ClientCommand(_) => {}
+                Item::Unfinished | Item::ClientCommand(_) | Item::Message(_) => {}
             }
         }
         let Survey { mut header, databases, completeness, date, .. } = survey;
@@ -67,6 +71,9 @@ struct Survey {
     /// The tables of the earlier dumps in the file, and those of the current one.
     earlier: BTreeSet<(String, String)>,
     tables: BTreeSet<(String, String)>,
+    /// Whether the script sets its character set, or its current table may hold bytes that are no text.
+    has_charset: bool,
+    has_binary_column: bool,
 }
 
 impl Survey {
@@ -94,14 +101,20 @@ impl Survey {
         if kind.has_content() && !self.has_date_at_start {
             self.date = None;
         }
+        self.has_charset |= *kind == Kind::Set && statement::sets_charset(sql);
+        if *kind == Kind::Rows && !self.has_charset && !self.has_binary_column && std::str::from_utf8(sql).is_err() {
+            self.header.metadata.settings.insert(load::ASSUMED_CHARSET.to_owned(), "latin1".to_owned());
+        }
         if let Kind::Table { name, .. } = kind {
+            let text = String::from_utf8_lossy(sql).to_lowercase();
+            self.has_binary_column = ["blob", "binary(", "bit("].iter().any(|it| text.contains(it));
             let table = (script.database().to_owned(), name.clone());
             if self.earlier.contains(&table) {
                 return Err(repeated(script.line()));
             }
             self.tables.insert(table);
             let version = &mut self.header.metadata.engine_version;
-            if version.is_empty() && String::from_utf8_lossy(sql).contains("utf8mb4_0900_") {
+            if version.is_empty() && text.contains("utf8mb4_0900_") {
                 "8.0".clone_into(version);
             }
         }

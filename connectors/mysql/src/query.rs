@@ -1,7 +1,5 @@
 //! Read-only SQL on a sandbox, under a login that may only select.
 
-use std::collections::BTreeMap;
-
 use mysql_async::consts::ColumnType;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Column, Row, Value};
@@ -20,8 +18,8 @@ const LOGIN: &str = "strongroom_query";
 /// The character set of binary strings, and also of numbers and times.
 const BINARY: u16 = 63;
 
-/// Whether table names ignore case. It is fixed when a server's directory is created.
-pub(crate) const CASE_SETTING: &str = "lower_case_table_names";
+const SETTINGS_KEY: &str = "session_settings";
+const CASE_SETTING: &str = "lower_case_table_names";
 
 /// The subject of the finding of a dump that was loaded into the other product.
 pub(crate) const IMPORTED_DEFINITIONS: &str = "definitions";
@@ -32,9 +30,24 @@ const SESSION_SETTINGS: [&str; 5] =
 
 struct Reader(Session);
 
-/// The server's settings that a snapshot records for its queries.
-pub(crate) fn source_settings(session: &mut Session) -> Result<BTreeMap<String, String>, SourceError> {
-    Ok(session.variables(&[&SESSION_SETTINGS[..], &[CASE_SETTING, "time_zone", "system_time_zone"]].concat())?)
+/// Records the server's settings for queries. They are part of the position, because a change of a snapshot's own
+/// settings causes a full scan.
+pub(crate) fn record_settings(session: &mut Session, source: &mut SourceMetadata) -> Result<(), SourceError> {
+    let found =
+        session.variables(&[&SESSION_SETTINGS[..], &[CASE_SETTING, "time_zone", "system_time_zone"]].concat())?;
+    let settings: Vec<String> = found.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    source.position.insert(SETTINGS_KEY.to_owned(), settings.join("; "));
+    Ok(())
+}
+
+/// A setting that a snapshot has recorded.
+fn setting<'a>(source: &'a SourceMetadata, name: &str) -> Option<&'a str> {
+    source.position.get(SETTINGS_KEY)?.split("; ").find_map(|it| it.strip_prefix(name)?.strip_prefix('='))
+}
+
+/// Whether the source stores table names in lower case. That is fixed when a server's directory is created.
+pub(crate) fn folds_names(source: &SourceMetadata) -> bool {
+    setting(source, CASE_SETTING) == Some("1")
 }
 
 /// Applies the source's settings, and returns the differences that remain.
@@ -53,9 +66,9 @@ pub(crate) fn match_source(
             own.name()
         )
     }));
-    let imported = source.findings.iter().filter(|it| it.subject == IMPORTED_DEFINITIONS || it.subject == "collations");
+    let imported = source.findings.iter().filter(|it| it.subject == IMPORTED_DEFINITIONS);
     warnings.extend(imported.map(|it| format!("the imported dump's {}: {}", it.subject, it.message)));
-    for (name, value) in SESSION_SETTINGS.iter().filter_map(|name| source.settings.get_key_value(*name)) {
+    for (name, value) in SESSION_SETTINGS.iter().filter_map(|name| Some((name, setting(source, name)?))) {
         let set = |value: &str| {
             let value = value.parse::<u64>().map_or_else(|_| quote::text(value), |number| number.to_string());
             format!("SET SESSION {name} = {value}")
@@ -67,11 +80,10 @@ pub(crate) fn match_source(
             warnings.push(format!("the sandbox does not accept the source's {name} = {value}"));
         }
     }
-    if source.settings.get(CASE_SETTING).is_some_and(|it| it == "2") {
+    if setting(source, CASE_SETTING) == Some("2") {
         warnings.push("the source ignores the case of table names, but the sandbox does not".to_owned());
     }
-    let zone =
-        source.settings.get("time_zone").filter(|it| *it != "SYSTEM").or(source.settings.get("system_time_zone"));
+    let zone = setting(source, "time_zone").filter(|it| *it != "SYSTEM").or(setting(source, "system_time_zone"));
     warnings.extend(zone.and_then(|zone| zone_warning(zone, "SET time_zone = '+01:00', with the source's offset")));
     Ok(warnings)
 }

@@ -18,7 +18,6 @@ use strongroom_connector::target::PRIVILEGES;
 use self::installation::Installation;
 use crate::endpoint::Endpoint;
 use crate::failure::Side;
-use crate::query::CASE_SETTING;
 use crate::quote;
 use crate::session::Session;
 
@@ -39,8 +38,7 @@ impl Sandboxes for MysqlSandboxes {
     fn start(&self, request: &SandboxRequest<'_>, scratch: &mut Scratch) -> Result<String, SourceError> {
         let (data, socket) = (option("--datadir=", &scratch.path().join("data")), scratch.path().join("mysql.sock"));
         let Installation { server, installer } = Installation::find(request)?;
-        let is_folded = request.metadata.settings.get(CASE_SETTING).is_some_and(|it| it == "1");
-        let case = is_folded.then_some("--lower-case-table-names=1");
+        let case = crate::query::folds_names(request.metadata).then_some("--lower-case-table-names=1");
         let mut install = Command::new(installer.as_ref().unwrap_or(&server));
         install.arg("--no-defaults").arg(&data).args(case);
         scratch.run(match installer {

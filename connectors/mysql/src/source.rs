@@ -75,7 +75,7 @@ impl MysqlSource {
             (definitions, catalog) = (described.0, Some(described.1));
             versions = history::capture(&snapshots.tables, &mut definitions, &mut facts.findings);
             if purpose == Purpose::Backup {
-                facts.settings = crate::query::source_settings(&mut snapshots.first)?;
+                crate::query::record_settings(&mut snapshots.first, &mut facts)?;
                 read_row_metadata(&mut snapshots, &mut definitions)?;
             }
             blobs = definitions.to_blobs()?;

@@ -27,7 +27,12 @@ pub(crate) struct PostgresDumps;
 
 impl DumpLoader for PostgresDumps {
     fn recognises(&self, file: &DumpFile) -> bool {
-        archive_format(file).is_some() || file.mentions(&["postgres", "pg_catalog", "\\connect", "nextval('"])
+        self.first_sign(file).is_some()
+    }
+
+    fn first_sign(&self, file: &DumpFile) -> Option<usize> {
+        let signs = ["postgresql", "pg_catalog", "\\connect", "nextval('", "\"public\"."];
+        archive_format(file).map(|_| 0).or_else(|| file.first_mention(&signs))
     }
 
     fn placeholder_url(&self) -> String {

@@ -42,14 +42,16 @@ pub(crate) fn read(leader: &mut Session, endpoint: &Endpoint) -> Result<SourceMe
             settings.insert(setting.to_owned(), value.to_owned());
         }
     }
-    for (at, name) in [(1, "encoding"), (3, "server_version_num"), (4, "wal_level"), (5, crate::query::ZONE_SETTING)] {
+    for (at, name) in [(1, "encoding"), (3, "server_version_num"), (4, "wal_level")] {
         settings.insert(name.to_owned(), leader.cell(&row, at)?);
     }
+    let mut position = position(leader)?;
+    position.insert(crate::query::ZONE_KEY.to_owned(), leader.cell(&row, 5)?);
     Ok(SourceMetadata {
         engine: "postgresql".into(),
         engine_version: leader.cell(&row, 2)?,
         database: endpoint.database().to_owned(),
-        position: position(leader)?,
+        position,
         settings,
         findings: Vec::new(),
         is_spread: false,

@@ -38,8 +38,8 @@ fn grants() -> String {
 /// The subject of the finding of a dump whose locale is unknown or was not available.
 pub(crate) const IMPORTED_LOCALE: &str = "the database's locale";
 
-/// The setting in which a snapshot records the time zone of the source's sessions.
-pub(crate) const ZONE_SETTING: &str = "time_zone";
+/// The key under which a snapshot's position has the time zone of the source's sessions.
+pub(crate) const ZONE_KEY: &str = "session_time_zone";
 
 /// What can change an answer, and is not reported by the restore.
 pub(crate) fn differences(source: &SourceMetadata) -> Vec<String> {
@@ -48,8 +48,7 @@ pub(crate) fn differences(source: &SourceMetadata) -> Vec<String> {
          database. To choose an order: ORDER BY name COLLATE \"en-x-icu\""
             .to_owned()
     });
-    let zone =
-        source.settings.get(ZONE_SETTING).and_then(|it| zone_warning(it, &format!("SET TIME ZONE {}", literal(it))));
+    let zone = source.position.get(ZONE_KEY).and_then(|it| zone_warning(it, &format!("SET TIME ZONE {}", literal(it))));
     locale.into_iter().chain(zone).collect()
 }
 

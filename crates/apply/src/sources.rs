@@ -17,7 +17,7 @@ use strongroom_operations::govern::residency_plan::ResidencyPlan;
 use strongroom_operations::installation::client::new_run;
 use strongroom_operations::installation::coordinator::topology::Topology;
 use strongroom_operations::installation::coordinator::{Coordinator, relay, rows};
-use strongroom_operations::installation::stored_policy::{self, KeyChange};
+use strongroom_operations::installation::stored_policy::KeyChange;
 use strongroom_operations::read::profiles;
 use strongroom_operations::sources::add::default_policy;
 use strongroom_operations::sources::connection::{Connection, ConnectionChange, ConnectionUpdate};

@@ -43,8 +43,14 @@ pub struct LoadedDump {
 
 /// Reads the dumps of one engine.
 pub trait DumpLoader: Send + Sync {
-    /// Whether the first bytes of a file point to this engine. If they point to none or to several, each server tries it.
+    /// Whether the first bytes of a file point to this engine.
     fn recognises(&self, file: &DumpFile) -> bool;
+
+    /// The number of the first line that does. The earliest engine gets the file; among equals, each server tries it.
+    #[doc(hidden)]
+    fn first_sign(&self, file: &DumpFile) -> Option<usize> {
+        self.recognises(file).then_some(0)
+    }
 
     /// The URL under which a source of such dumps is registered. It names [`PLACEHOLDER_DATABASE`].
     fn placeholder_url(&self) -> String;

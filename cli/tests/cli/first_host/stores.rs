@@ -55,7 +55,8 @@ fn a_later_store_gets_all_history_and_its_absence_is_an_outage() {
 fn a_file_without_copies_keeps_the_copy_in_a_further_store() {
     let place = Place::with_sample();
     let shown = place.run(&["config", "show"]).done().out;
-    let lines: Vec<&str> = shown.lines().filter(|it| !it.starts_with("copies") && !it.starts_with("jurisdictions")).collect();
+    let lines: Vec<&str> =
+        shown.lines().filter(|it| !it.starts_with("copies") && !it.starts_with("jurisdictions")).collect();
     std::fs::write(place.path("all.toml"), lines.join("\n")).unwrap();
     place.run(&["depot", "add", "nas", "nas", "--yes"]).done();
     place.run(&["apply", "all.toml", "--yes"]).done();

@@ -7,7 +7,9 @@ use crate::harness::Ran;
 use crate::mysql::assert_prints;
 
 fn script(name: &str) -> String {
-    format!("-- PostgreSQL\nCREATE TABLE device (id int PRIMARY KEY, name text);\nINSERT INTO device VALUES (1, {name});\n")
+    format!(
+        "-- PostgreSQL\nCREATE TABLE device (id int PRIMARY KEY, name text);\nINSERT INTO device VALUES (1, {name});\n"
+    )
 }
 
 #[test]
@@ -29,7 +31,10 @@ fn all_bad_files_are_listed_and_can_be_added_later() {
     assert_prints(&run(&place, &import).ended_with(1), &["1 of 4 files", "the others were imported"]);
     write(&place, files[2], script("'c'"));
     let late = "import 03-03-2024 --source old";
-    assert_prints(&run(&place, &format!("{late} --taken 2024-03-25")).ended_with(2), &["has the same date as snapshot"]);
+    assert_prints(
+        &run(&place, &format!("{late} --taken 2024-03-25")).ended_with(2),
+        &["has the same date as snapshot"],
+    );
     run(&place, "source set old --keep last=3 --yes").done();
     assert_prints(&run(&place, late).ended_with(2), &["retention would forget some", "--keep last=100000"]);
     run(&place, "source set old --keep last=100000").done();
@@ -51,7 +56,11 @@ fn the_servers_decide_on_sql_without_a_sign_of_its_engine() {
     }
     let place = room();
     for (source, column) in [("unsigned", "int unsigned"), ("array", "int[]")] {
-        write(&place, "a.sql", format!("create table device (id int, n {column}); insert into device (id) values (7);"));
+        write(
+            &place,
+            "a.sql",
+            format!("create table device (id int, n {column}); insert into device (id) values (7);"),
+        );
         run(&place, &format!("import a.sql --source {source} --taken 2024-03-05")).done();
         assert_eq!(devices(&place, &format!("{source}@latest")), "7,");
     }

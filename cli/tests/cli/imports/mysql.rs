@@ -29,7 +29,8 @@ fn a_dump_is_loaded_without_rights_and_restores_its_rows_and_programs() {
         let write = |bytes: &[u8]| write(&place, "cmdb.sql", bytes);
         write(&server.dump("my_cmdb", &["--databases", "mysql"]));
         assert_prints(&run(&place, import).ended_with(1), &["more than one database: my_cmdb, mysql", "--database"]);
-        let select = |name: &str| run(&place, &format!("import cmdb.sql --source one --taken 2024-03-05 --database {name}"));
+        let select =
+            |name: &str| run(&place, &format!("import cmdb.sql --source one --taken 2024-03-05 --database {name}"));
         assert_prints(&select("other").ended_with(1), &["no database other, only my_cmdb, mysql"]);
         assert_prints(&select("my_cmdb").done(), &["2 records"]);
         let whole = server.dump("my_cmdb", &["--comments", "--skip-hex-blob", "--databases"]);
@@ -87,7 +88,7 @@ fn the_exports_of_admin_tools_are_imported_also_from_archives_and_utf16() {
     for (at, snapshot) in listed.as_array().unwrap().iter().enumerate() {
         assert!(snapshot["started"].as_str().unwrap().starts_with(&format!("2024-03-0{}", at + 1)), "{listed}");
         assert_eq!(snapshot["unconfirmed"] == true, at > 0, "{listed}");
-        assert_eq!(devices(&place, snapshot["snapshot"].as_str().unwrap()), "1,größe; --");
+        assert_eq!(devices(&place, snapshot["snapshot"].as_str().unwrap()), "1,\"größe; --\"");
     }
     assert_prints(&run(&place, "show old@latest").done(), &["no closing lines that prove it complete"]);
     assert!(!run(&place, "status").out.contains("unconfirmed"));
@@ -113,8 +114,14 @@ fn a_dump_of_mysql_gets_its_own_server_or_a_warning() {
     );
     let sql = "SELECT max(json_extract(facts, '$.ram')) FROM device";
     if installations(TEST).iter().any(strongroom_testkit::mysql::Installation::is_mariadb) {
-        assert_prints(&run(&place, "import 2024-03-05.sql --source other").done(), &["index device.folded", "2 records"]);
-        assert_prints(&place.run(&["query", "other@latest", sql]).done(), &["JSON values and text may sort and compare"]);
+        assert_prints(
+            &run(&place, "import 2024-03-05.sql --source other").done(),
+            &["index device.folded", "2 records"],
+        );
+        assert_prints(
+            &place.run(&["query", "other@latest", sql]).done(),
+            &["JSON values and text may sort and compare"],
+        );
     }
     let Some(installed) = std::env::var_os("STRONGROOM_MYSQL_SANDBOX") else {
         return not_run(TEST, "a MySQL server in STRONGROOM_MYSQL_SANDBOX; scripts/check.sh installs it");
@@ -127,6 +134,24 @@ fn a_dump_of_mysql_gets_its_own_server_or_a_warning() {
     let with_mysql = |words: &[&str]| Ran::from(place.command(words).env("PATH", &path).output().unwrap()).done();
     assert!(!with_mysql(&["import", "2024-03-05.sql", "--source", "own"]).err.contains("folded"));
     let ran = with_mysql(&["query", "own@latest", sql, "--format", "csv"]);
-    assert!(ran.out.ends_with("\r\n128\r\n") && !ran.err.contains("warning"), "{ran:?}");
+    assert!(ran.out.ends_with("\r\n128\r\n") && !ran.err.contains("JSON"), "{ran:?}");
     assert_prints(&place.run(&["query", "own@latest", sql]).done(), &["the snapshot is of MySQL 8.4"]);
+}
+
+#[test]
+fn an_old_script_is_adapted_and_a_wrong_value_is_refused() {
+    if installations("an_old_script_is_adapted").is_empty() {
+        return;
+    }
+    let (place, table) =
+        (room(), "CREATE TABLE device (id int auto_increment KEY, name text, n decimal(3)) TYPE=MyISAM;");
+    let import = |rows: &[u8]| {
+        write(&place, "2004-03-05.sql", [table.as_bytes(), b"\nmysqldump: Error: 'no tablespaces\n", rows].concat());
+        run(&place, "import 2004-03-05.sql --source old")
+    };
+    assert_prints(&import(b"insert into device values (1, '', 'x');").ended_with(1), &["Incorrect decimal value"]);
+    assert_prints(&import(b"LOAD DATA INFILE 'rows' INTO TABLE device;").ended_with(1), &["denied"]);
+    let ran = import(b"INSERT INTO device VALUES (1, '\xe9t\xe9', 8.5);").done();
+    assert_prints(&ran, &["read as latin1", "no tablespaces", "the exact values"]);
+    assert_eq!(devices(&place, "old@latest"), "1,été,9");
 }

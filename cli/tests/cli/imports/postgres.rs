@@ -127,5 +127,5 @@ fn the_script_of_an_admin_tool_keeps_its_rows_beside_a_skipped_statement() {
     write(&place, "a.sql", text);
     let listed = ["2024-03-25 02:00", "owners: not captured: app", "file_fdw", "setval", "not confirmed"];
     assert_prints(&run(&place, "import a.sql --source old").done(), &listed);
-    assert_eq!(devices(&place, "old@latest"), "1,a;");
+    assert_eq!(devices(&place, "old@latest"), "1,\"a;\"");
 }

@@ -24,7 +24,12 @@ use crate::target::{adapt, dialect, tables};
 const LACKING: [u16; 10] = [1044, 1045, 1142, 1143, 1146, 1193, 1227, 1231, 1305, 1370];
 const TABLE_EXISTS: u16 = 1050;
 /// Warnings that a value was not stored as written.
-const VALUE_CHANGED: [u16; 5] = [1048, 1264, 1265, 1292, 1366];
+const VALUE_CHANGED: [u16; 5] = [1048, OUT_OF_RANGE, 1265, 1292, 1366];
+/// A server also reports this for its own dump of the largest value of a `FLOAT(M,D)`.
+const OUT_OF_RANGE: u16 = 1264;
+
+/// The setting of a header that has the character set of a script which states none, and is not UTF-8.
+pub(super) const ASSUMED_CHARSET: &str = "assumed_charset";
 
 pub(super) fn load(file: &DumpFile, metadata: &SourceMetadata, admin_url: &str) -> Result<LoadedDump, SourceError> {
     let url = create_named_login(admin_url, LOGIN)?;
@@ -47,6 +52,11 @@ pub(super) fn load(file: &DumpFile, metadata: &SourceMetadata, admin_url: &str) 
     };
     // Not every program orders its tables by their references.
     loader.session.execute("SET foreign_key_checks = 0")?;
+    if let Some(charset) = metadata.settings.get(ASSUMED_CHARSET) {
+        loader.session.execute(format!("SET NAMES {charset}"))?;
+        let message = format!("it is not UTF-8 and states no character set, so it was read as {charset}");
+        loader.findings.push(Caveat::Adapted.finding("the text", message));
+    }
     let mut script = Script::new(file.lines()?);
     while let Some(item) = script.read()? {
         let refusal = match item {
@@ -60,6 +70,10 @@ pub(super) fn load(file: &DumpFile, metadata: &SourceMetadata, admin_url: &str) 
             Item::Statement(..) => None,
             Item::ClientCommand(name) => {
                 loader.omissions.add("client commands", name);
+                None
+            }
+            Item::Message(text) => {
+                loader.omissions.add("what the dump program failed at", text);
                 None
             }
             Item::Unfinished => Some("it has no end".to_owned()),
@@ -123,6 +137,12 @@ impl Loader {
         let mut warnings = self.session.warnings()?;
         warnings.retain(|(number, _)| VALUE_CHANGED.contains(number));
         if !warnings.is_empty() {
+            // A note reports a rounded number, which even a strict server accepts.
+            let all = self.session.rows("SHOW WARNINGS")?;
+            let is_note = |message: &str| all.iter().any(|it| it.text(0) == "Note" && it.text(2) == message);
+            for (_, message) in warnings.extract_if(.., |(number, text)| *number == OUT_OF_RANGE || is_note(text)) {
+                self.omissions.add("the exact values", message.split(" at row ").next().unwrap_or_default());
+            }
             // An ENUM can hold the empty error value, which is stored again with a warning.
             let enums = self.session.rows(
                 "SELECT column_name FROM information_schema.columns WHERE table_schema = DATABASE() AND data_type = 'enum'",
@@ -135,7 +155,7 @@ impl Loader {
 
     /// Creates a table as a restore does: without the parts that the server refuses, which are listed.
     fn create_table(&mut self, name: &str, sql: &[u8]) -> Result<Option<String>, SourceError> {
-        let mut sql = self.with_known_collations(sql);
+        let mut sql = with_engine_option(&self.with_known_collations(sql));
         if self.is_other_product && self.session.server.is_mariadb {
             let (translated, changes) = dialect::table_for_mariadb(name, &sql);
             self.findings.extend(changes);
@@ -195,4 +215,11 @@ impl Loader {
         let setting = find(&tokens, &["collation_connection", "="]).and_then(|at| tokens.get(at + 2));
         replace(&sql, setting.and_then(|name| Some((name.span(), substitute(&name.text())?))))
     }
+}
+
+/// A table's statement with `ENGINE` for `TYPE`, as MySQL called that option before version 4.1.
+fn with_engine_option(sql: &[u8]) -> Vec<u8> {
+    let tokens = tokens(sql);
+    let option = rewrite::end_of_columns(&tokens).and_then(|at| tokens.get(at + 1)).filter(|it| it.is("TYPE"));
+    replace(sql, option.map(|it| (it.span(), "ENGINE".to_owned())))
 }

@@ -10,6 +10,8 @@ use crate::lexer::find;
 const CLIENT_COMMANDS: [&str; 6] = ["system", "source", "tee", "pager", "connect", "edit"];
 /// What starts a line that is no SQL. The last two are warnings that `2>&1` put into the file.
 const LINE_COMMENTS: [&str; 6] = ["--", "#", "/*!999999\\-", "/*m!999999\\-", "mysqldump: [warning]", "warning: "];
+/// What starts any other message of the dump program.
+const PROGRAMS: [&str; 2] = ["mysqldump:", "mariadb-dump:"];
 /// Longer than any word that is looked for.
 const WORD_BYTES_MAX: usize = 32;
 
@@ -17,6 +19,8 @@ pub(super) enum Item {
     Comment(String),
     /// The command's name.
     ClientCommand(String),
+    /// An error that the dump program has reported.
+    Message(String),
     Statement(Kind, Vec<u8>),
     /// The script ends inside a statement or a comment.
     Unfinished,
@@ -63,6 +67,8 @@ impl Script {
                 return Ok(Some(Item::ClientCommand(word.to_owned())));
             } else if LINE_COMMENTS.iter().any(|it| start.starts_with(it)) {
                 return Ok(Some(self.line_comment()));
+            } else if PROGRAMS.contains(&word) {
+                return Ok(Some(Item::Message(String::from_utf8_lossy(self.cursor.take_line().trim_ascii()).into())));
             } else if starts_comment(rest) {
                 self.cursor.skip(2);
                 let (text, is_closed) =

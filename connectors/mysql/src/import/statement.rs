@@ -40,6 +40,13 @@ pub(super) fn head(sql: &[u8]) -> Vec<Token<'_>> {
     all.iter().enumerate().filter(is_kept).map(|(_, token)| *token).collect()
 }
 
+/// Whether a `SET` statement states the character set of the script.
+pub(super) fn sets_charset(sql: &[u8]) -> bool {
+    head(sql)
+        .iter()
+        .any(|token| ["NAMES", "CHARSET", "CHARACTER", "character_set_client"].iter().any(|it| token.is(it)))
+}
+
 impl Kind {
     pub(super) fn of(sql: &[u8]) -> Self {
         let mut head = head(sql);

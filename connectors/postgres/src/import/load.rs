@@ -49,7 +49,7 @@ pub(super) fn load(mut script: Script, metadata: &SourceMetadata, admin_url: &st
     let encoding = literal(metadata.settings.get("client_encoding").map_or("UTF8", String::as_str));
     let has_locale = create_database(&Endpoint::parse(admin_url, None)?, metadata, &encoding)?;
     let mut session = Session::open(&Endpoint::parse(&url, None)?, Side::Source)?;
-    session.batch("SET synchronous_commit TO off")?;
+    session.batch("SET synchronous_commit TO off; RESET search_path")?;
     let omissions = Omissions::default();
     let mut loader = Loader { session, encoding, omissions, is_cleaning: false, is_in_transaction: false };
     let selected = metadata.position.get(SELECTED).map_or(UNNAMED, String::as_str);

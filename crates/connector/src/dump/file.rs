@@ -84,12 +84,12 @@ impl DumpFile {
         self.layers.iter().any(|it| matches!(it, Layer::Utf16 { .. }))
     }
 
-    /// Whether one of these lower-case texts occurs before the first row, in any case.
+    /// The first line, before any rows, that has one of these lower-case texts in any case.
     #[doc(hidden)]
-    pub fn mentions(&self, texts: &[&str]) -> bool {
+    pub fn first_mention(&self, texts: &[&str]) -> Option<usize> {
         let head = String::from_utf8_lossy(&self.head).to_lowercase();
         let has_no_rows = |line: &&str| !["insert ", "replace ", "copy "].iter().any(|it| line.starts_with(it));
-        head.lines().take_while(has_no_rows).any(|line| texts.iter().any(|it| line.contains(it)))
+        head.lines().take_while(has_no_rows).position(|line| texts.iter().any(|it| line.contains(it)))
     }
 
     /// What unpacking has left out, or can't vouch for.

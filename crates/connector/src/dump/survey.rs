@@ -66,7 +66,7 @@ pub fn no_tables() -> SourceError {
 /// The error for a script whose last statement has no end.
 pub fn unfinished(line: u64) -> SourceError {
     unusable(format!("it is truncated: it ends inside the statement that starts in line {line}"))
-        .advise("Use an intact copy of the dump. If only the last semicolon is missing, add it.")
+        .advise("If only the last semicolon of a file is missing, add it. Otherwise, use an intact copy.")
 }
 
 /// The error for dumps of one database that were appended to each other.

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use agent_cache::of_agent;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_backup::snapshot::profile::OmittedColumns;
+use strongroom_connector::source::SourceMetadata;
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -261,13 +262,15 @@ impl SelectedSnapshot {
         Ok(Self { snapshot, source, may_switch_depot: false, reader })
     }
 
-    /// What the snapshot records of its server and database.
+    /// What the snapshot records of its server and database, with its caveats.
     #[doc(hidden)]
-    pub fn metadata(&self) -> Result<strongroom_connector::source::SourceMetadata, Failure> {
+    pub fn metadata(&self) -> Result<SourceMetadata, Failure> {
         let what = || "can't read the snapshot's metadata";
         let blobs = self.snapshot.view()?.native_blobs().attempt(what)?;
         let metadata = blobs.iter().find(|blob| blob.role == "facts").map(|blob| serde_json::from_slice(&blob.content));
-        Ok(metadata.transpose().attempt(what)?.unwrap_or_default())
+        let (steady, body) = (metadata.transpose().attempt(what)?.unwrap_or_default(), &self.snapshot.body);
+        let findings = strongroom_backup::snapshot::caveats::of_snapshot(body);
+        Ok(SourceMetadata { position: body.source_position.clone(), findings, ..steady })
     }
 
     /// Opens the snapshot that a selector names.

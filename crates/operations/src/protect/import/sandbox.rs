@@ -103,9 +103,9 @@ impl<'a> Dump<'a> {
         let connectors = place.client.connectors.all();
         let mut engines: Vec<_> =
             connectors.filter_map(|it| Some((it.engine(), it.dump_loader()?, it.sandboxes()?))).collect();
-        if engines.iter().any(|(_, loader, _)| loader.recognises(&file)) {
-            engines.retain(|(_, loader, _)| loader.recognises(&file));
-        }
+        // A later sign may be a name or a comment in the database itself.
+        let first_sign = engines.iter().filter_map(|(_, loader, _)| loader.first_sign(&file)).min();
+        engines.retain(|(_, loader, _)| loader.first_sign(&file) == first_sign);
         if engines.iter().any(|(engine, ..)| Some(*engine) == expected) {
             engines.retain(|(engine, ..)| Some(*engine) == expected);
         }
