@@ -19,6 +19,8 @@ pub(crate) mod number {
     pub(crate) const DENIED: [u16; 6] = [1044, 1142, 1143, 1227, 1370, 1419];
     /// The definer of a view does not exist, or may not read its tables.
     pub(crate) const DEFINER_DENIED: [u16; 4] = [1045, 1143, 1356, 1449];
+    /// The definer of a view may not call a function, directly or through another view.
+    pub(crate) const FUNCTION_DENIED: [u16; 2] = [1356, 1370];
     pub(crate) const TOO_MANY_CONNECTIONS: [u16; 3] = [1040, 1203, 1226];
     pub(crate) const LOCK: [u16; 2] = [1205, 1213];
     /// An object was dropped, renamed or rebuilt.

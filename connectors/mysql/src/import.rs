@@ -36,20 +36,23 @@ impl DumpLoader for MysqlDumps {
             match item {
                 Item::Comment(text) => survey.comment(&text),
                 Item::Statement(kind, sql) => survey.statement(&kind, &sql, &script)?,
-                Item::Unfinished if survey.databases.has_tables() || survey.completeness.has_started() => {
+                Item::Message(text) => survey.completeness.message(&text),
+                // A script around the dump program may have added a line.
+                Item::Unfinished(Kind::Other) if survey.completeness.is_closed() => {}
+                Item::Unfinished(_) if survey.databases.has_tables() || survey.completeness.has_started() => {
                     return Err(unfinished(script.line()));
                 }
-                Item::Unfinished | Item::ClientCommand(_) | Item::Message(_) => {}
+                Item::Unfinished(_) | Item::ClientCommand(_) => {}
             }
         }
         let Survey { mut header, databases, completeness, date, .. } = survey;
-        let is_complete = completeness.conclude()?;
-        if !is_complete && !databases.has_tables() {
+        let doubt = completeness.conclude()?;
+        if doubt.is_some() && !databases.has_tables() {
             return Err(no_tables());
         }
         let (database, others) = databases.select(file.database())?;
         header.metadata.database = database.unwrap_or_else(|| script.database().to_owned());
-        header.metadata.findings.extend(others.into_iter().chain((!is_complete).then(unproven)));
+        header.metadata.findings.extend(others.into_iter().chain(doubt.map(unproven)));
         header.written = header.written.or(date);
         Ok(header)
     }

@@ -3,7 +3,8 @@
 use mysql_async::consts::ColumnType;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Column, Row, Value};
-use strongroom_connector::sandbox::query::{QuerySession, ResultSet, rejected, value_text, zone_warning};
+use strongroom_connector::dump::FILE_KEY;
+use strongroom_connector::sandbox::query::{QuerySession, ResultSet, UNKNOWN_ZONE, rejected, value_text, zone_warning};
 use strongroom_connector::source::{SourceError, SourceMetadata};
 
 use crate::endpoint::Endpoint;
@@ -20,9 +21,6 @@ const BINARY: u16 = 63;
 
 const SETTINGS_KEY: &str = "session_settings";
 const CASE_SETTING: &str = "lower_case_table_names";
-
-/// The subject of the finding of a dump that was loaded into the other product.
-pub(crate) const IMPORTED_DEFINITIONS: &str = "definitions";
 
 /// The settings that change what an expression returns, and that a session can set.
 const SESSION_SETTINGS: [&str; 5] =
@@ -60,14 +58,12 @@ pub(crate) fn match_source(
     let mut warnings = Vec::from_iter((own.is_mariadb != other.is_mariadb).then(|| {
         format!(
             "the snapshot is of {}, but the sandbox is {}: JSON values and text may sort and compare differently, and \
-             some functions differ. Put the directory of that server on PATH; under root, the user nobody must be \
-             able to run it",
+             some functions differ, such as the order of coordinates. Put the directory of that server on PATH; \
+             under root, the user nobody must be able to run it",
             other.name(),
             own.name()
         )
     }));
-    let imported = source.findings.iter().filter(|it| it.subject == IMPORTED_DEFINITIONS);
-    warnings.extend(imported.map(|it| format!("the imported dump's {}: {}", it.subject, it.message)));
     for (name, value) in SESSION_SETTINGS.iter().filter_map(|name| Some((name, setting(source, name)?))) {
         let set = |value: &str| {
             let value = value.parse::<u64>().map_or_else(|_| quote::text(value), |number| number.to_string());
@@ -85,6 +81,7 @@ pub(crate) fn match_source(
     }
     let zone = setting(source, "time_zone").filter(|it| *it != "SYSTEM").or(setting(source, "system_time_zone"));
     warnings.extend(zone.and_then(|zone| zone_warning(zone, "SET time_zone = '+01:00', with the source's offset")));
+    warnings.extend(source.position.contains_key(FILE_KEY).then(|| UNKNOWN_ZONE.to_owned()));
     Ok(warnings)
 }
 

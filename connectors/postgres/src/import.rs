@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
-use strongroom_connector::dump::survey::{Databases, UNNAMED, dated_line, no_tables, repeated, unfinished, unproven};
+use strongroom_connector::dump::survey::{
+    Databases, NO_CLOSING_LINES, UNNAMED, dated_line, no_tables, repeated, unfinished, unproven,
+};
 use strongroom_connector::dump::{
     DumpFile, DumpHeader, DumpLoader, Lines, LoadedDump, PLACEHOLDER_DATABASE, truncated, unusable,
 };
@@ -50,10 +52,12 @@ impl DumpLoader for PostgresDumps {
                     survey.statement(&sql, &script)?;
                     while script.row()?.is_some() {}
                 }
-                Item::Unfinished if survey.databases.has_tables() || survey.dumps > 0 => {
+                // A script around the dump program may have added a line.
+                Item::Unfinished(head) if survey.is_complete() && !has_content(&head) => {}
+                Item::Unfinished(_) if survey.databases.has_tables() || survey.dumps > 0 => {
                     return Err(unfinished(script.line()));
                 }
-                Item::Unfinished | Item::ClientCommand(_) => {}
+                Item::Unfinished(_) | Item::ClientCommand(_) => {}
             }
         }
         survey.conclude(file)
@@ -81,7 +85,15 @@ struct Survey {
     has_tail: bool,
 }
 
+fn has_content(head: &str) -> bool {
+    ["CREATE ", "COPY ", "INSERT "].iter().any(|it| head.starts_with(it))
+}
+
 impl Survey {
+    const fn is_complete(&self) -> bool {
+        self.dumps > 0 && self.open.is_empty() && !self.has_tail
+    }
+
     fn comment(&mut self, text: &str) {
         if text.starts_with(TITLE) && text.ends_with("dump") {
             self.dumps += 1;
@@ -109,8 +121,7 @@ impl Survey {
                 let value = sql.split_once(&format!(" {name} = '")).and_then(|(_, rest)| rest.split('\'').next());
                 settings.extend(value.map(|value| (name.to_owned(), value.to_owned())));
             }
-        } else if ["CREATE ", "COPY ", "INSERT "].iter().any(|it| head.starts_with(it)) && !load::is_about_server(&head)
-        {
+        } else if has_content(&head) && !load::is_about_server(&head) {
             let is_table = load::creates_table(&head);
             self.databases.add(&script.database, is_table);
             if is_table && self.origins.insert(script.database.clone(), self.dumps).is_some_and(|it| it != self.dumps) {
@@ -127,7 +138,7 @@ impl Survey {
         if self.is_in_transaction {
             return Err(unusable("it is truncated: it ends inside a transaction"));
         }
-        let is_complete = self.dumps > 0 && !self.has_tail;
+        let is_complete = self.is_complete();
         if !is_complete && !self.databases.has_tables() {
             return Err(no_tables());
         }
@@ -136,7 +147,7 @@ impl Survey {
         metadata.settings =
             [UNNAMED, &database].into_iter().filter_map(|it| self.settings.remove(it)).flatten().collect();
         metadata.settings.retain(|name, _| !(file.is_transcoded() && name == "client_encoding"));
-        metadata.findings.extend(others.into_iter().chain((!is_complete).then(unproven)));
+        metadata.findings.extend(others.into_iter().chain((!is_complete).then(|| unproven(NO_CLOSING_LINES))));
         metadata.position.insert(SELECTED.to_owned(), database);
         UNNAMED.clone_into(&mut metadata.database);
         Ok(self.header)

@@ -1,6 +1,7 @@
 //! Read-only SQL on a sandbox, under a login that may only select.
 
-use strongroom_connector::sandbox::query::{QuerySession, ResultSet, rejected, zone_warning};
+use strongroom_connector::dump::FILE_KEY;
+use strongroom_connector::sandbox::query::{QuerySession, ResultSet, UNKNOWN_ZONE, rejected, zone_warning};
 use strongroom_connector::source::{SourceError, SourceMetadata};
 use tokio_postgres::{Error, SimpleQueryMessage};
 
@@ -41,15 +42,23 @@ pub(crate) const IMPORTED_LOCALE: &str = "the database's locale";
 /// The key under which a snapshot's position has the time zone of the source's sessions.
 pub(crate) const ZONE_KEY: &str = "session_time_zone";
 
+/// The time zone that the restored database sets for its sessions.
+const DATABASE_ZONE: &str = "SELECT reset_val FROM pg_catalog.pg_settings, pg_catalog.pg_db_role_setting
+    WHERE name = 'TimeZone' AND 'TimeZone=' || reset_val = ANY (setconfig)";
+
 /// What can change an answer, and is not reported by the restore.
-pub(crate) fn differences(source: &SourceMetadata) -> Vec<String> {
+pub(crate) fn differences(source: &SourceMetadata, session: &mut dyn QuerySession) -> Result<Vec<String>, SourceError> {
     let locale = source.findings.iter().any(|it| it.subject == IMPORTED_LOCALE).then(|| {
         "the imported dump's locale was unknown or not available, so text may sort and compare differently than in its \
          database. To choose an order: ORDER BY name COLLATE \"en-x-icu\""
             .to_owned()
     });
-    let zone = source.position.get(ZONE_KEY).and_then(|it| zone_warning(it, &format!("SET TIME ZONE {}", literal(it))));
-    locale.into_iter().chain(zone).collect()
+    let own = session.run(DATABASE_ZONE)?.pop().and_then(|mut it| it.rows.pop()?.pop()?);
+    let zone = match source.position.get(ZONE_KEY).or(own.as_ref()) {
+        Some(zone) => zone_warning(zone, &format!("SET TIME ZONE {}", literal(zone))),
+        None => source.position.contains_key(FILE_KEY).then(|| UNKNOWN_ZONE.to_owned()),
+    };
+    Ok(locale.into_iter().chain(zone).collect())
 }
 
 struct Reader(Session);

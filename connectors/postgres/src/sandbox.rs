@@ -67,8 +67,12 @@ impl Sandboxes for PostgresSandboxes {
         crate::query::open(url)
     }
 
-    fn match_source(&self, source: &SourceMetadata, _: &mut dyn QuerySession) -> Result<Vec<String>, SourceError> {
-        Ok(crate::query::differences(source))
+    fn match_source(
+        &self,
+        source: &SourceMetadata,
+        session: &mut dyn QuerySession,
+    ) -> Result<Vec<String>, SourceError> {
+        crate::query::differences(source, session)
     }
 
     fn query(

@@ -13,7 +13,7 @@ use crate::registered::RegisteredSource;
 const IMPORTS: &str = "imports";
 
 /// The key under which an imported snapshot's position has the name of its file.
-pub const FILE_KEY: &str = "imported_from";
+pub const FILE_KEY: &str = strongroom_connector::dump::FILE_KEY;
 
 /// What `import` and the agent share about one source.
 #[derive(Debug, Default, Serialize, Deserialize)]

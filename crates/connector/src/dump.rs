@@ -20,6 +20,10 @@ use crate::source::{Finding, SourceError, SourceMetadata};
 /// The database in the URL of a source of imported dumps. No server has it.
 pub const PLACEHOLDER_DATABASE: &str = "strongroom-imported-dumps";
 
+/// The key under which an imported snapshot's position has the name of its file.
+#[doc(hidden)]
+pub const FILE_KEY: &str = "imported_from";
+
 /// The login that loads a dump, and so owns its objects.
 pub const LOGIN: &str = "strongroom_import";
 

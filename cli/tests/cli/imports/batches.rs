@@ -14,9 +14,9 @@ fn script(name: &str) -> String {
 
 #[test]
 fn all_bad_files_are_listed_and_can_be_added_later() {
-    if clusters("all_bad_files_are_listed").is_empty() {
-        return;
-    }
+    let Some(cluster) = clusters("all_bad_files_are_listed").into_iter().next() else { return };
+    let (directory, psql) = (tempfile::tempdir_in("/tmp").unwrap(), cluster.client_tool("psql"));
+    let (programs, binaries) = (directory.path(), std::path::Path::new(psql.get_program()).parent().unwrap());
     let (place, files) = (room(), ["01-03-2024", "02-03-2024", "03-03-2024", "25-03-2024"]);
     let import = format!("import {} --source old", files.join(" "));
     for (file, name) in files.into_iter().zip(["'a'", "'cut", "unknown()", "'d'"]) {
@@ -39,7 +39,22 @@ fn all_bad_files_are_listed_and_can_be_added_later() {
     assert_prints(&run(&place, late).ended_with(2), &["retention would forget some", "--keep last=100000"]);
     run(&place, "source set old --keep last=100000").done();
     shell(&place, "rm 25-03-2024");
-    run(&place, late).done();
+    // The second sandbox, for the later dump, fails to start.
+    let initdb = format!("#!/bin/sh\nmkdir {0}/once && exec {1}/initdb \"$@\"", programs.display(), binaries.display());
+    write(&place, "initdb", initdb);
+    shell(
+        &place,
+        &format!(
+            "install -m 755 initdb {0}; ln -s {1}/postgres {0}; chmod 777 {0}",
+            programs.display(),
+            binaries.display()
+        ),
+    );
+    let mut failing = place.command(&late.split(' ').collect::<Vec<_>>());
+    assert_prints(&Ran::from(failing.env("STRONGROOM_PG_BIN", programs).output().unwrap()).ended_with(1), &["again"]);
+    assert_prints(&run(&place, "show old@latest").ended_with(2), &["has not ended"]);
+    assert_prints(&run(&place, "status"), &["out of order"]);
+    assert!(!run(&place, late).done().err.contains("clock") && !run(&place, "status").out.contains("out of order"));
     let history = ["old@latest~3", "old@2024-03-02", "old@2024-03-24", "old@latest"].map(|it| devices(&place, it));
     assert_eq!((history, place.snapshots().len()), (["1,a", "1,b", "1,c", "1,d"].map(str::to_owned), 4));
 

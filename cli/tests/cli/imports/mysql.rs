@@ -19,7 +19,9 @@ DELIMITER //
     END//
     CREATE FUNCTION unit() RETURNS int DETERMINISTIC BEGIN
         RETURN 1;
-    END//";
+    END//
+    CREATE VIEW calling AS SELECT unit() AS one//
+    CREATE VIEW outer_call AS SELECT one FROM calling//";
 
 #[test]
 fn a_dump_is_loaded_without_rights_and_restores_its_rows_and_programs() {
@@ -49,12 +51,19 @@ fn a_dump_is_loaded_without_rights_and_restores_its_rows_and_programs() {
         );
         assert!(!place.path("ran").exists() && place.snapshots().len() == 1);
 
-        write(&whole);
+        let start = whole.windows(18).position(|it| it == b"-- Table structure").unwrap();
+        let failed = [&whole[..start], b"mysqldump: Error 2013: Lost connection\n", &whole[start..]].concat();
+        for (bytes, doubt) in [(&whole[start..], "beginning may be missing"), (&failed, "has reported an error")] {
+            write(bytes);
+            assert_prints(&run(&place, &format!("{import} --plan")).done(), &["not confirmed", doubt]);
+        }
+
+        write(&[&whole[..], b"backup finished\n"].concat());
         compress(&place, "cmdb.sql", "gzip");
         assert_prints(&run(&place, import).done(), &["owners: not captured", "Imported 1 dump"]);
         place.run(&["restore", "old@latest", "--to", &server.url("back"), "--yes"]).done();
         let sql = "INSERT INTO device (id, name) VALUES (3, 'new');
-            SELECT id, HEX(name), HEX(data), seen, kind, unit() FROM device JOIN named USING (id) ORDER BY id";
+            SELECT id, HEX(name), HEX(data), seen, kind, one FROM outer_call, device JOIN named USING (id) ORDER BY id";
         assert_eq!(server.query("back", sql), server.query("my_cmdb", sql));
     }
 }

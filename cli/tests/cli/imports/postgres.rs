@@ -94,13 +94,15 @@ fn one_database_of_a_server_is_imported_and_queried_with_the_case_rules_of_unico
     let script = "CREATE TABLE device (id int, name text); INSERT INTO device VALUES (1, 'MÜNCHEN'), (2, 'münchen')";
     cluster.psql("postgres", "CREATE DATABASE \"it's one\" TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'");
     cluster.psql("it's one", script);
+    cluster.psql("postgres", "ALTER DATABASE \"it's one\" SET timezone TO 'Asia/Tokyo'");
     cluster.psql("postgres", DEVICES);
     let all = cluster.client_tool("pg_dumpall").arg("--clean").output().unwrap().stdout;
-    write(&place, "2024-03-05.sql", &all);
+    write(&place, "2024-03-05.sql", [&all[..], b"backup finished\n"].concat());
     let import = ["import", "2024-03-05.sql", "--source", "old"];
     assert_prints(&place.run(&import).ended_with(1), &["more than one database", "it's one"]);
     place.run(&[&import[..], &["--database", "it's one"]].concat()).done();
     assert_eq!(devices(&place, "old@latest").split(' ').filter(|it| it.to_lowercase().ends_with("münchen")).count(), 2);
+    assert_prints(&place.run(&["query", "old@latest", "SELECT 1"]).done(), &["SET TIME ZONE 'Asia/Tokyo'"]);
     run(&place, "import 2024-03-05.sql --source other --database postgres").done();
     assert_eq!(devices(&place, "other@latest"), "1,edge 2,core");
     write(&place, "2024-03-05.sql", &all[..all.len() - 60]);

@@ -6,11 +6,13 @@
 
 use std::collections::BTreeSet;
 
+use strongroom_connector::dump::survey::NO_CLOSING_LINES;
 use strongroom_connector::dump::unusable;
 use strongroom_connector::source::SourceError;
 
 use super::statement::{Kind, head};
 
+const MODE: &str = "OLD_SQL_MODE";
 pub(super) const LAST_LINE: &str = "-- Dump completed";
 
 #[derive(Default)]
@@ -21,6 +23,9 @@ pub(super) struct Completeness {
     awaited: BTreeSet<&'static str>,
     has_content: bool,
     is_closed: bool,
+    has_saved_mode: bool,
+    /// Evidence that something is missing before the end.
+    doubt: Option<&'static str>,
 }
 
 impl Completeness {
@@ -39,9 +44,16 @@ impl Completeness {
         let Some(rest) = text.strip_prefix(LAST_LINE) else { return };
         // A cut inside the last line would change the date.
         if rest.is_empty() || rest.ends_with('\n') || rest.split(':').nth(2).is_some_and(|it| it.len() >= 2) {
-            *self = Self { has_content: true, is_closed: true, ..Self::default() };
+            (self.saved, self.awaited, self.is_closed) = (BTreeSet::new(), BTreeSet::new(), true);
         } else {
             self.awaited.insert("the rest of its last line");
+        }
+    }
+
+    /// Takes an error of the dump program. Without a privilege, it only leaves out the server's tablespaces.
+    pub(super) fn message(&mut self, text: &str) {
+        if !text.ends_with("when trying to dump tablespaces") {
+            self.doubt = Some("the dump program has reported an error, so tables or rows may be missing");
         }
     }
 
@@ -64,7 +76,11 @@ impl Completeness {
             if !name.starts_with("OLD_") || !tokens.get(at - 1).is_some_and(|it| it.is("@")) {
                 continue;
             }
-            if !tokens.get(at + 1).is_some_and(|it| it.is("=")) {
+            let is_saved = tokens.get(at + 1).is_some_and(|it| it.is("="));
+            self.has_saved_mode |= is_saved && name == MODE;
+            if name == MODE && !self.has_saved_mode {
+                self.doubt = Some("the file restores settings that it has not saved, so its beginning may be missing");
+            } else if !is_saved {
                 self.is_closed |= self.saved.remove(&name) && self.saved.is_empty();
             } else if !self.has_content || self.is_closed || self.has_started() {
                 self.saved.insert(name);
@@ -73,11 +89,12 @@ impl Completeness {
         }
     }
 
-    /// Whether the script is proven to be complete. Fails if it is truncated.
-    pub(super) fn conclude(&self) -> Result<bool, SourceError> {
-        let mode = self.saved.contains("OLD_SQL_MODE").then_some("the statement that restores the saved SQL_MODE");
+    /// Why the script is not proven to be complete, unless it is. Fails if it is truncated.
+    pub(super) fn conclude(&self) -> Result<Option<&'static str>, SourceError> {
+        let mode = self.saved.contains(MODE).then_some("the statement that restores the saved SQL_MODE");
         let missing = mode.or(self.awaited.first().copied());
-        missing.map_or(Ok(self.is_closed), |it| Err(unusable(format!("it is truncated: {it} is missing at its end"))))
+        let doubt = self.doubt.or((!self.is_closed).then_some(NO_CLOSING_LINES));
+        missing.map_or(Ok(doubt), |it| Err(unusable(format!("it is truncated: {it} is missing at its end"))))
     }
 }
 
@@ -96,6 +113,7 @@ mod tests {
             (&[mode, restore, rows], Some(false)),
             (&[mode, names, rows, restore], Some(false)),
             (&[names, rows], Some(false)),
+            (&[rows, restore, mode, rows, restore], Some(false)),
             (&[rows, mode, rows, restore], Some(false)),
             (&["START TRANSACTION", rows], None),
             (&["LOCK TABLES t WRITE", rows], None),
@@ -104,7 +122,7 @@ mod tests {
             for sql in script {
                 found.statement(&Kind::of(sql.as_bytes()), sql.as_bytes());
             }
-            assert_eq!(found.conclude().ok(), expected, "{script:?}");
+            assert_eq!(found.conclude().ok().map(|it| it.is_none()), expected, "{script:?}");
         }
     }
 }

@@ -21,7 +21,8 @@ use crate::session::Session;
 use crate::target::{adapt, dialect, tables};
 
 /// Errors for a missing privilege, or for a variable, mode, function or table that the sandbox lacks.
-const LACKING: [u16; 10] = [1044, 1045, 1142, 1143, 1146, 1193, 1227, 1231, 1305, 1370];
+const LACKING: [u16; 10] = [1044, 1045, 1142, 1143, 1146, 1193, PRIVILEGE_NEEDED, 1231, 1305, 1370];
+const PRIVILEGE_NEEDED: u16 = 1227;
 const TABLE_EXISTS: u16 = 1050;
 /// Warnings that a value was not stored as written.
 const VALUE_CHANGED: [u16; 5] = [1048, OUT_OF_RANGE, 1265, 1292, 1366];
@@ -76,7 +77,10 @@ pub(super) fn load(file: &DumpFile, metadata: &SourceMetadata, admin_url: &str) 
                 loader.omissions.add("what the dump program failed at", text);
                 None
             }
-            Item::Unfinished => Some("it has no end".to_owned()),
+            Item::Unfinished(_) => {
+                loader.omissions.add("the text after the end of the dump", format!("from line {}", script.line()));
+                None
+            }
         };
         if let Some(reason) = refusal {
             return Err(loader.omissions.failure(script.line(), &reason));
@@ -86,10 +90,10 @@ pub(super) fn load(file: &DumpFile, metadata: &SourceMetadata, admin_url: &str) 
     if is_other_product {
         let message = format!(
             "they are in the form of {}, in which the dump was loaded. JSON values and text may sort and compare \
-             differently",
+             differently, and coordinates may be in another order",
             admin.server.name()
         );
-        loader.findings.push(Caveat::Adapted.finding(crate::query::IMPORTED_DEFINITIONS, message));
+        loader.findings.push(Caveat::Adapted.finding("definitions", message));
     }
     Ok(LoadedDump { url: admin_url.to_owned(), findings: [loader.omissions.findings(), loader.findings].concat() })
 }
@@ -191,6 +195,8 @@ impl Loader {
         let Err(failure) = self.session.execute(&sql) else { return Ok(None) };
         let may_skip = match kind {
             Kind::Drop => return failure.reason().map(|_| None),
+            // Such a setting belongs to the server, as do those for replication.
+            Kind::Set if failure.is(&[PRIVILEGE_NEEDED]) => return Ok(None),
             Kind::Other => failure.is(&LACKING) || sql.starts_with(b"CHANGE "),
             Kind::Alter => self.is_other_product || !failure.is(&[number::SYNTAX]),
             _ => true,

@@ -23,7 +23,7 @@ pub(super) enum Item {
     Message(String),
     Statement(Kind, Vec<u8>),
     /// The script ends inside a statement or a comment.
-    Unfinished,
+    Unfinished(Kind),
 }
 
 pub(super) struct Script {
@@ -74,7 +74,7 @@ impl Script {
                 let (text, is_closed) =
                     self.cursor.take_until(|it| Some(it.windows(2).position(|it| it == b"*/")? + 2))?;
                 let comment = Item::Comment(String::from_utf8_lossy(&text).into_owned());
-                return Ok(Some(if is_closed { comment } else { Item::Unfinished }));
+                return Ok(Some(if is_closed { comment } else { Item::Unfinished(Kind::Other) }));
             } else {
                 return self.statement(word == "use").map(Some);
             }
@@ -102,7 +102,7 @@ impl Script {
         let (mut sql, is_finished) =
             self.cursor.take_until(|line| scanner.end_in(line).or(ends_with_line.then_some(line.len())))?;
         if !is_finished {
-            return Ok(Item::Unfinished);
+            return Ok(Item::Unfinished(Kind::of(&sql)));
         }
         sql.truncate(sql.strip_suffix(self.delimiter.as_slice()).unwrap_or(&sql).len());
         let kind = Kind::of(&sql);

@@ -156,10 +156,7 @@ pub(super) fn existing(session: &mut Session) -> Result<Option<BTreeSet<Account>
 /// Grants what the accounts do not have yet. Findings carry the statements that the server refused.
 pub(super) fn grant(session: &mut Session, database: &str, wanted: &[Grant]) -> Result<Vec<Finding>, SourceError> {
     let held = grants::read(session, database)?;
-    // With partial revokes, MySQL reads wildcards in a grant literally.
-    let is_literal =
-        session.optional_rows("SELECT @@partial_revokes")?.is_some_and(|rows| rows.iter().any(|it| it.text(0) == "1"));
-    let pattern = if is_literal { database.to_owned() } else { grants::escaped(database) };
+    let pattern = pattern(session, database)?;
     // Without this mode, MariaDB would create a missing grantee as an open account.
     let mode = if session.server.is_mariadb { "SET STATEMENT sql_mode = 'NO_AUTO_CREATE_USER' FOR " } else { "" };
     let mut findings = Vec::new();
@@ -184,4 +181,12 @@ pub(super) fn grant(session: &mut Session, database: &str, wanted: &[Grant]) -> 
         }));
     }
     Ok(findings)
+}
+
+/// The name under which a grant applies to this database alone.
+pub(super) fn pattern(session: &mut Session, database: &str) -> Result<String, SourceError> {
+    // With partial revokes, MySQL reads wildcards in a grant literally.
+    let is_literal =
+        session.optional_rows("SELECT @@partial_revokes")?.is_some_and(|rows| rows.iter().any(|it| it.text(0) == "1"));
+    Ok(if is_literal { database.to_owned() } else { grants::escaped(database) })
 }

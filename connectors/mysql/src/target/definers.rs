@@ -32,6 +32,23 @@ fn grant_lines(session: &mut Session, account: &Account) -> Result<Vec<String>, 
     Ok(session.optional_rows(&format!("SHOW GRANTS FOR {account}"))?.iter().flatten().map(|row| row.text(0)).collect())
 }
 
+/// Creates a view whose definer may not call its functions yet, because grants are restored last. The definer has that
+/// privilege for this statement only. Returns whether the view was created.
+pub(super) fn create_view_with_functions(session: &mut Session, sql: &[u8]) -> Result<bool, SourceError> {
+    let Some((_, definer)) = rewrite::definer(sql) else { return Ok(false) };
+    let (database, lines) = (session.value("SELECT DATABASE()")?, grant_lines(session, &definer)?);
+    let on = quote::name(&super::accounts::pattern(session, &database)?);
+    if lines.is_empty()
+        || Privileges::new(definer.clone(), &lines).has("EXECUTE", &database)
+        || session.attempt(format!("GRANT EXECUTE ON {on}.* TO {definer}"))?.is_some()
+    {
+        return Ok(false);
+    }
+    let refusal = session.attempt(sql)?;
+    session.execute(format!("REVOKE EXECUTE ON {on}.* FROM {definer}"))?;
+    Ok(refusal.is_none())
+}
+
 /// Reports the views and triggers of a published database that their definers may not run.
 pub(super) fn check(
     session: &mut Session,

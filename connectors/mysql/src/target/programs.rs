@@ -4,7 +4,7 @@ use strongroom_connector::comparison::Difference;
 use strongroom_connector::source::{Finding, SourceError};
 
 use crate::definitions::{Definitions, Kind, Object};
-use crate::failure::Failure;
+use crate::failure::{Failure, number};
 use crate::session::Session;
 use crate::staged::Names;
 use crate::{catalog, definitions};
@@ -18,7 +18,16 @@ pub(super) fn create(
     let (before, after) = object.surroundings(collation);
     let mut reason = session.attempt(before.join(";"))?;
     if reason.is_none() {
-        reason = session.attempt(&object.sql)?;
+        reason = match session.execute(&object.sql) {
+            Err(failure)
+                if object.kind == Kind::View
+                    && failure.is(&number::FUNCTION_DENIED)
+                    && super::definers::create_view_with_functions(session, &object.sql)? =>
+            {
+                None
+            }
+            created => created.err().map(Failure::reason).transpose()?,
+        };
     }
     after.iter().try_for_each(|statement| session.attempt(statement).map(drop))?;
     Ok(reason.map(|reason| Difference {

@@ -3,7 +3,7 @@
 //! The server enforces the login's limits. Statements are classified only to decide what is listed and what is an error.
 
 use strongroom_connector::caveat::Caveat;
-use strongroom_connector::dump::survey::{UNNAMED, unfinished};
+use strongroom_connector::dump::survey::UNNAMED;
 use strongroom_connector::dump::{LOGIN, LoadedDump, Omissions, excerpt};
 use strongroom_connector::source::{SourceError, SourceMetadata};
 use tokio_postgres::error::SqlState;
@@ -56,7 +56,10 @@ pub(super) fn load(mut script: Script, metadata: &SourceMetadata, admin_url: &st
     while let Some(item) = script.read()? {
         let is_selected = script.database == selected;
         let result = match item {
-            Item::Unfinished => return Err(unfinished(script.line())),
+            Item::Unfinished(_) => {
+                loader.omissions.add("the text after the end of the dump", format!("from line {}", script.line()));
+                Ok(())
+            }
             Item::Comment(text) if text.starts_with(super::TITLE) => {
                 loader.is_cleaning = text.ends_with("dump") && loader.is_empty()?;
                 Ok(())
@@ -177,6 +180,10 @@ impl Loader {
             ["GRANT" | "REVOKE", ..] | ["ALTER", "DEFAULT", "PRIVILEGES", ..] => {
                 let (verb, word) = after("REVOKE ").map_or(("to", " TO "), |_| ("revoked from", " FROM "));
                 self.omissions.add("grants", format!("{verb} {}", after(word).unwrap_or_default()));
+            }
+            // The sandbox's database has another name.
+            ["ALTER", "DATABASE", ..] if let Some((_, setting)) = sql.split_once(" SET ") => {
+                return self.execute(&head, &format!("ALTER DATABASE {} SET {setting}", quoted(UNNAMED)));
             }
             ["ALTER", "DATABASE" | "ROLE", ..] | ["COMMENT", "ON", "DATABASE", ..] => {
                 self.omissions.add("settings", excerpt(sql));

@@ -15,8 +15,8 @@ pub(super) enum Item {
     Statement(Vec<u8>),
     /// A statement whose rows must be read next.
     Copy(Vec<u8>),
-    /// The script ends inside a statement or a comment.
-    Unfinished,
+    /// The script ends inside a comment, or a statement with this head.
+    Unfinished(String),
 }
 
 pub(super) struct Script {
@@ -71,9 +71,10 @@ impl Script {
             rest => rest.starts_with(b"/*"),
         };
         let mut scanner = Scanner { has_escapes: self.has_escapes, is_comment, ..Scanner::default() };
-        let (sql, true) = self.cursor.take_until(|line| scanner.end_in(line))? else {
-            return Ok(Some(Item::Unfinished));
-        };
+        let (sql, is_finished) = self.cursor.take_until(|line| scanner.end_in(line))?;
+        if !is_finished {
+            return Ok(Some(Item::Unfinished(head(&sql))));
+        }
         if is_comment {
             return Ok(Some(Item::Comment(text(&sql))));
         }

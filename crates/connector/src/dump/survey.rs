@@ -58,8 +58,8 @@ impl Databases {
 /// The error for a text that is no dump.
 pub fn no_tables() -> SourceError {
     unusable("it has no statement that creates a table").advise(
-        "Give a file of SQL with definitions and rows. Decrypt it first, and unpack it unless it is zip, tar, gzip, \
-         zstd, xz, bzip2 or lz4.",
+        "Give a file of SQL with definitions and rows. If it is encrypted, or packed with anything but zip, tar, gzip, \
+         zstd, xz, bzip2 or lz4, unpack it first.",
     )
 }
 
@@ -75,10 +75,13 @@ pub fn repeated(line: u64) -> SourceError {
         .advise("Split the file there, and import the parts.")
 }
 
-/// The finding for a script whose program writes no closing lines.
-pub fn unproven() -> Finding {
-    let message = "the file has no closing lines that prove it complete, so tables or rows may be missing at its end";
-    Caveat::NotConfirmed.finding("completeness", message)
+/// The doubt about a script whose program writes no closing lines.
+pub const NO_CLOSING_LINES: &str =
+    "the file has no closing lines that prove it complete, so tables or rows may be missing at its end";
+
+/// The finding for a script that may be incomplete.
+pub fn unproven(doubt: &str) -> Finding {
+    Caveat::NotConfirmed.finding("completeness", doubt)
 }
 
 /// The first line of a comment that has a year and a time of day.

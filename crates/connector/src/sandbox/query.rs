@@ -26,6 +26,10 @@ pub fn rejected(engine: &str, message: impl std::fmt::Display) -> SourceError {
     SourceError::engine(Code::Usage, engine, message.to_string())
 }
 
+/// The warning for an imported dump that does not state the time zone of its database.
+#[doc(hidden)]
+pub const UNKNOWN_ZONE: &str = "times are shown and compared in UTC; the imported dump does not state its time zone";
+
 /// The warning for a source whose sessions have another time zone than UTC. `statement` would set that zone.
 #[doc(hidden)]
 pub fn zone_warning(zone: &str, statement: &str) -> Option<String> {

@@ -8,6 +8,7 @@ pub mod findings;
 mod former_agents;
 pub mod gather;
 pub mod hosts;
+mod imports;
 mod issuers;
 pub mod journal;
 pub mod model;

@@ -26,6 +26,7 @@ use strongroom_model::text;
 use strongroom_retention::suspects::LastGood;
 
 use super::Manifests;
+use super::catalog::CatalogEntry;
 use super::tags::{TAG_PREFIX, split_source};
 use crate::verify;
 
@@ -33,6 +34,9 @@ use crate::verify;
 const ID_DIGITS_MIN: usize = 4;
 /// The snapshots on either side of a time that are read, because the catalog's times differ from those in the manifests.
 const TIME_MARGIN: usize = 4;
+/// The tag of the snapshots of imported dumps.
+const IMPORTED_TAG: &str = "strongroom:imported";
+
 /// The selector of a source's last good snapshot, after its name.
 pub const LAST_GOOD: &str = "last-good";
 
@@ -199,11 +203,30 @@ impl Manifests {
         };
         // The first read may find invalid manifests, which the second does not count.
         let found = nth().and_then(|_| nth())?;
+        found.map(|it| self.require_finished_import(it.head())).transpose()?;
         let (name, count) = (self.name(source), self.sequences(source).len() as u64);
         found.ok_or_else(|| match count {
             0 => self.none_yet(format!("the source {name} has no snapshots yet")),
             _ => self.none(format!("the source {name} has only {}", text::plural(count, "snapshot", "snapshots"))),
         })
+    }
+
+    /// Refuses to count back from the end of a chain of imported dumps, while an older dump is being added to it.
+    fn require_finished_import(&self, head: &ManifestHead) -> Result<(), Failure> {
+        let is_tagged =
+            |it: &CatalogEntry| it.snapshot == head.snapshot && it.tags.iter().flatten().any(|it| it == IMPORTED_TAG);
+        // An imported dump has no duration. That spares all other snapshots the catalog.
+        if head.started != head.finished || !self.catalog.all()?.iter().any(is_tagged) {
+            return Ok(());
+        }
+        let (history, name) = (self.history(head.source)?, self.name(head.source));
+        if history.last().is_none_or(|last| history.iter().all(|it| it.head().started <= last.head().started)) {
+            return Ok(());
+        }
+        let what =
+            format!("the snapshots of {name} are out of order, because the import of an older dump has not ended");
+        let next = format!("Select a snapshot by its id, or repeat the import: strongroom import FILE --source {name}");
+        Err(Failure::new(Code::Ambiguous, what).advise(next))
     }
 
     /// The snapshot for which this very time is printed, if there is one.

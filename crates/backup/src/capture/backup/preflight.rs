@@ -27,6 +27,9 @@ const MICROS_PER_DAY: i64 = 24 * 60 * 60 * 1_000_000;
 /// A snapshot older than this many days is worth a word.
 const AGE_DAYS_MAX: i64 = 7;
 
+/// The subject of the findings about the age of the preceding snapshot.
+const PREVIOUS: &str = "the previous snapshot";
+
 /// What is known before a capture.
 pub(super) struct Preflight<'a> {
     /// The preceding snapshot.
@@ -61,7 +64,9 @@ pub(super) fn look_ahead(
     }
     job.progress.expected.store(outlook.records(), Ordering::Relaxed);
     let mut findings = cut.facts().findings.clone();
-    findings.extend(outlook.findings());
+    // The clock of an import shows the date of its dump.
+    let is_imported = cut.facts().position.contains_key(strongroom_connector::dump::FILE_KEY);
+    findings.extend(outlook.findings().into_iter().filter(|it| !is_imported || it.subject != PREVIOUS));
     Ok(findings)
 }
 
@@ -131,7 +136,7 @@ impl Preflight<'_> {
     /// How long ago the preceding snapshot was taken.
     fn age(&self) -> Option<Finding> {
         let taken = self.before?.finished?;
-        let subject = "the previous snapshot".to_owned();
+        let subject = PREVIOUS.to_owned();
         if taken > self.now {
             let message =
                 format!("was taken at {taken}, which is in the future according to this host's clock: check the clock");

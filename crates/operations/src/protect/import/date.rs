@@ -104,7 +104,7 @@ pub(super) fn of(
         )),
         Some((&[one, other], _)) => Err(refuse(
             format!("the date of {} is ambiguous: {} or {}", path.display(), text::time(one), text::time(other)),
-            "Give --taken TIME, or write the year first in its name, as in 2024-03-05.",
+            "Give it one date in its name, with the year first as in 2024-03-05, or import it alone with --taken TIME.",
         )),
         _ => Err(refuse(
             format!("the date of {} is unknown", path.display()),

@@ -99,7 +99,8 @@ impl<'a> Destination<'a> {
         if engine == dump.engine {
             return Ok(());
         }
-        let what = format!("{} is a {} dump, but {name} is for {engine} dumps", dump.path.display(), dump.engine);
+        let what =
+            format!("{} is a {} dump, but the first dump for {name} is of {engine}", dump.path.display(), dump.engine);
         Err(Failure::new(Code::Usage, what).advise("Import each database with its own --source."))
     }
 

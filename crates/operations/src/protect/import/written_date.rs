@@ -174,7 +174,15 @@ pub(super) fn readings(text: &str) -> Vec<Reading> {
     };
     let calendar =
         |rest| year_first(rest).or_else(|| with_month_name(rest)).map(|it| vec![it]).or_else(|| year_last(rest));
-    starts().find_map(calendar).unwrap_or_else(|| Vec::from_iter(starts().find_map(unix_time)))
+    let Some((first, mut found)) = starts().find_map(|rest| Some((rest, calendar(rest)?))) else {
+        return Vec::from_iter(starts().find_map(unix_time));
+    };
+    // In CHG20110101_2011-06-07, a second date follows rather than a time.
+    let mut others = starts().filter(|rest| rest.0.len() + 8 < first.0.len()).filter_map(year_first);
+    let day = |it: &Reading| it.text.split(' ').next().map(str::to_owned);
+    let other = year_first(first).and_then(|first| others.find(|it| day(it) != day(&first)));
+    found.extend(other);
+    found
 }
 
 #[cfg(test)]
@@ -206,6 +214,8 @@ mod tests {
             ("-- Script date 25.03.2024 2:00:07", "2024-03-25 02:00:07"),
             ("-- Generation Time: 2024-03-05 02:00:07.1230", "2024-03-05 02:00:07"),
             ("cmdb-05-03-2024_0210.sql", "2024-03-05 02:10:00 or 2024-05-03 02:10:00"),
+            ("CHG20110101-x_2011-06-07.sql", "2011-01-01 00:00:00 or 2011-06-07 00:00:00"),
+            ("CHG20110101_2011-06-07.sql", "2011-01-01 20:11:06 or 2011-06-07 00:00:00"),
             ("cmdb-200305-0200.sql", ""),
             ("cmdb-24-03-05.sql", ""),
             ("cmdb-2024-03.sql", ""),

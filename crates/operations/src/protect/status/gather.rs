@@ -65,6 +65,7 @@ pub(super) fn gather_with(
             Vec::new()
         };
         let last_failure = runs.into_iter().find(RunLine::is_finished).filter(|run| run.state == "failed");
+        findings.extend(super::imports::finding(coordinator, &row));
         let suspects = crate::installation::coordinator::rows::suspects(&row)?;
         sources.push(SourceSeen { last_failure, moving, unsent, suspects, ..source(row, &forecast) });
     }
