@@ -1,6 +1,7 @@
 //! How whole restores end: equal, incomplete, or refused. The engine's own tools judge the result.
 
 mod delta;
+mod large_tables;
 mod read_back;
 mod sequences;
 mod server_updates;

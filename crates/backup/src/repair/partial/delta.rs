@@ -372,9 +372,9 @@ where
         };
         let findings = [self.job.findings.clone(), definitions.notes, self.left_alone()].concat();
         let mut gathered = Gathered { findings, ..Gathered::default() };
-        let stored: u64 = self.job.view.classes().map(|class| class.entry().records).sum();
+        let stored = self.job.view.classes().map(|class| class.entry().records).fold(0, u64::saturating_add);
         let equal = stored.saturating_sub(deltas.iter().map(|it| it.wanted.len() as u64).sum());
-        let in_equal_classes = stored.saturating_sub(deltas.iter().map(|it| it.records).sum());
+        let in_equal_classes = stored.saturating_sub(deltas.iter().map(|it| it.records).fold(0, u64::saturating_add));
         let names: Vec<_> = deltas.iter().map(|it| (it.class.schema.name.as_str(), Some(&it.class.schema))).collect();
         session.describe(&names)?;
         deltas.into_iter().try_for_each(|delta| add_class(session, &mut gathered, delta))?;

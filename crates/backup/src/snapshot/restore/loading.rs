@@ -61,11 +61,11 @@ where
     // Rows times columns stands in for bytes, which the manifest does not tell by class.
     let weight = |class: &ClassView<'_, S>| class.entry().records.saturating_mul(class.schema().columns.len() as u64);
     classes.sort_by_key(|class| std::cmp::Reverse(weight(class)));
-    let per_lane = classes.iter().map(weight).sum::<u64>() / job.loaders.max(1) as u64;
+    let per_lane = classes.iter().map(weight).fold(0, u64::saturating_add) / job.loaders.max(1) as u64;
     let (mut tasks, mut shares) = (VecDeque::new(), BTreeMap::new());
     for class in &classes {
         let is_large = job.loaders > 1 && job.masker.is_none() && class.entry().records >= SHARED_RECORDS_MIN;
-        if is_large && load.shares(class.schema(), weight(class) > per_lane + per_lane / 2) {
+        if is_large && load.shares(class.schema(), weight(class) > per_lane.saturating_add(per_lane / 2)) {
             let leaves = class.leaves()?;
             let ranges = leaves.chunks(leaves.len().div_ceil(job.loaders).max(1));
             shares.insert(class.name(), Shares { left: ranges.len(), fed: Some(Fed::default()) });

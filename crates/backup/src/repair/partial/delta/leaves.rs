@@ -90,9 +90,9 @@ where
     for at in 0..leaves.len().max(1) {
         let (leaf, end) = (leaves.get(at).map(|it| it.1), leaves.get(at + 1).map(|it| &*it.0));
         // One row more than this exceeds the budget.
-        let most = leaf.map_or(0, |it| usize::try_from(it.records).unwrap_or_default()) + RECORDS_MAX;
+        let most = leaf.map_or(0, |it| usize::try_from(it.records).unwrap_or_default()).saturating_add(RECORDS_MAX);
         found.clear();
-        target.take(end, most + 1, &mut found).map_err(spill_failure)?;
+        target.take(end, most.saturating_add(1), &mut found).map_err(spill_failure)?;
         if leaf.map_or(found.is_empty(), |it| it.id == PartId::from(found.id(&ids))) {
             continue;
         }
