@@ -31,12 +31,14 @@ pub(super) struct Probe {
     /// Whether the server has been a replica since the reader started, so that being read-only announces no switchover.
     is_standby: bool,
     address_checked: MonotonicTime,
+    /// The result of the last sample.
+    currency: Option<Currency>,
 }
 
 impl Probe {
     pub(super) fn new(log: MysqlLog, connection: Connection) -> Self {
         let is_standby = connection.place.role.is_read_only && connection.place.receives_commits();
-        Self { log, connection, is_standby, address_checked: SystemClock.monotonic() }
+        Self { log, connection, is_standby, address_checked: SystemClock.monotonic(), currency: None }
     }
 
     /// Fails if the server lacks commits of an unknown age. A gap means that its log is of no further use.
@@ -47,7 +49,7 @@ impl Probe {
         if let Some(missing) = state.unlogged_replication(place) {
             return Ok(Err(missing.into()));
         }
-        let currency = Currency::check(session, place)?;
+        let currency = Currency::check_after(self.currency.as_ref(), session, place)?;
         match &currency {
             Currency::Stalled(obstacle) => return Err(obstacle.error(&self.log.endpoint)),
             // A writable server is most likely a promoted replica. Its snapshots report the missing privilege.
@@ -55,6 +57,7 @@ impl Probe {
             _ => currency.enforce(self.log.options.replica_lag_max, &self.log.endpoint)?,
         }
         let sample = self.measure(currency.delay(), started)?;
+        self.currency = Some(currency);
         // This comes last, so that it covers the sample's time.
         Ok(if self.has_address_moved()? { Err(Gap::another_server()) } else { Ok(sample) })
     }

@@ -1,7 +1,8 @@
 //! Decides whether a server has everything that its primary or its cluster has committed.
 //!
 //! A replica's own lag estimate is not enough, because it can be 0 while the applier waits for a lock. A replica is current
-//! only once it has applied all that it had received.
+//! only once it has applied all that it had received. Its receiver can be behind too: one that has just connected reports
+//! that it runs before its source has sent anything, and one on a slow link shows only in the lag estimate.
 
 use std::time::Duration;
 
@@ -21,6 +22,9 @@ use crate::session::{Session, pause};
 /// How long a replica gets to apply what it has received. MySQL updates a parallel applier's position every 300 ms.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a source gets to start sending to a receiver that may have just connected.
+const CONNECT_MARGIN: Duration = Duration::from_secs(2);
 
 /// Allows for commits that are on their way to a replica, and for the rounding of its lag.
 const TRANSIT_MARGIN: Duration = Duration::from_secs(1);
@@ -56,7 +60,21 @@ impl Obstacle {
 impl Currency {
     /// Checks a place that was just read. It waits for a few seconds at most, and may close a stalled node's session.
     pub(crate) fn check(session: &mut Session, place: &Place) -> Result<Self, SourceError> {
-        let currency = of_replica(session, &place.role)?;
+        Self::check_after(None, session, place)
+    }
+
+    /// The same, given the result of a check a few seconds ago. A replica that was not current then must be so twice.
+    pub(crate) fn check_after(
+        previous: Option<&Self>,
+        session: &mut Session,
+        place: &Place,
+    ) -> Result<Self, SourceError> {
+        let mut currency = of_replica(session, &place.role)?;
+        if matches!(currency, Self::CaughtUp) && !matches!(previous, Some(Self::CaughtUp)) {
+            pause(CONNECT_MARGIN);
+            let role = Role::read(session)?;
+            currency = of_replica(session, &role)?;
+        }
         if !place.is_clustered() || matches!(currency, Self::Stalled(_)) {
             return Ok(currency);
         }
@@ -169,7 +187,8 @@ fn of_replica(session: &mut Session, first: &Role) -> Result<Currency, SourceErr
             return Ok(stopped(session.server.is_mariadb && channels.iter().any(|channel| !channel.name.is_empty())));
         }
         let unfinished = channels.iter().filter(|channel| {
-            first.channels().iter().any(|earlier| earlier.name == channel.name && !channel.has_applied(earlier))
+            channel.lag > APPLY_TIMEOUT.as_secs()
+                || first.channels().iter().any(|earlier| earlier.name == channel.name && !channel.has_applied(earlier))
         });
         let lags: Vec<Duration> = unfinished.map(|channel| Duration::from_secs(channel.lag)).collect();
         let Some(&lag) = lags.iter().max() else { return Ok(Currency::CaughtUp) };
