@@ -43,8 +43,9 @@ pub(crate) struct Restore {
     /// The point in the journal.
     #[command(flatten)]
     pub(crate) point: super::point::Point,
-    /// URL of the target database or directory, or the name of a source whose agent is on this host; with --set:
-    /// SOURCE=URL, once for each member that is not restored into its own source
+    /// URL of the target database or directory, or the name of a source whose agent is on this host, or
+    /// SOURCE/DATABASE for another database on its server; with --set: SOURCE=URL, once for each member that is not
+    /// restored into its own source
     #[arg(
         long,
         value_name = "URL|SOURCE",

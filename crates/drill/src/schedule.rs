@@ -170,10 +170,10 @@ impl DefaultDrill {
             _ => interval,
         };
         let drill = Drill::load(client, source, false, Overrides::default())?;
-        let scheduled = Scheduled::new(client, drill, When::Every(every)).map_err(|failure| {
-            Failure::because(Code::Usage, format!("{interval:?} is not an interval for drills"), failure)
-                .advise("Give --drill daily, weekly, monthly, or a duration such as 2w.")
+        Text::of("drill", every).minutes().map_err(|error| {
+            Failure::from(error).advise("Give --drill daily, weekly, monthly, or a duration such as 2w.")
         })?;
+        let scheduled = Scheduled::new(client, drill, When::Every(every))?;
         Ok(Self(Scheduled { starts_early: true, ..scheduled }))
     }
 

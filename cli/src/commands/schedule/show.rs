@@ -113,6 +113,7 @@ fn page(name: &str, contract: &BackupPolicy, row: &SourceRow) -> String {
     let jurisdictions: Vec<&str> =
         contract.jurisdictions.iter().map(strongroom_core::contract::Jurisdiction::as_str).collect();
     let state = strongroom_operations::sources::state(row);
+    let regions = text::plural(contract.regions.into(), "region", "regions");
     let lines = [
         ("source", format!("{name} ({state}, policy version {})", row.terms_version)),
         ("RPO", if row.is_imported { "none".to_owned() } else { text::interval(contract.rpo_s) }),
@@ -124,7 +125,7 @@ fn page(name: &str, contract: &BackupPolicy, row: &SourceRow) -> String {
         ("max run time", text::interval(u64::from(contract.run_minutes_max) * 60)),
         ("attempts", contract.retries.attempts_max.to_string()),
         ("priority", contract.priority.to_string()),
-        ("copies", format!("{} in {} regions, in {}", contract.copies, contract.regions, jurisdictions.join(", "))),
+        ("copies", format!("{} in {regions}, in {}", contract.copies, jurisdictions.join(", "))),
         ("retention", format::keep(contract)),
     ];
     let environment = contract.environment.is_some().then(|| ("environment", contract.environment().to_owned()));

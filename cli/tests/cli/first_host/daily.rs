@@ -142,7 +142,8 @@ fn advice_changes_no_exit_code_and_doctor_keeps_what_is_dismissed() {
     place.run(&["drill", "run", "cmdb"]).done();
     assert_eq!(advice(&place), ["second-copy", "key-copy"]);
     assert_prints(&place.run(&["doctor"]).done(), &["nobody is notified", "the only copy", "the only key"]);
-    place.run(&["source", "set", "cmdb", "--drill", "often"]).ended_with(2);
+    let refused = place.run(&["source", "set", "cmdb", "--drill", "often"]).ended_with(2);
+    assert!(refused.err.contains("--drill") && !refused.err.contains("--every"), "{refused:#?}");
     assert_ne!(place.run(&["source", "set", "other", "--drill", "weekly"]).code, Some(0));
 }
 
