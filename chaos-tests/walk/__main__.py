@@ -17,9 +17,9 @@ from .shrinking import shrink
 from .walker import KINDS, Order, Report
 
 
-def seeds(text: str) -> range:
-    first, _, last = text.partition("-")
-    return range(int(first), int(last or first) + 1)
+def seeds(text: str) -> list[int]:
+    ranges = [it.partition("-") for it in text.split(",")]
+    return [seed for first, _, last in ranges for seed in range(int(first), int(last or first) + 1)]
 
 
 def steps(text: str) -> list[str]:
@@ -39,7 +39,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="walk", description=__doc__)
     parser.add_argument("--program", type=Path, default=shutil.which("strongroom"), help="default: the one in PATH")
     parser.add_argument("--postgresql", type=Path, default=newest_postgresql(), help="the directory with initdb")
-    parser.add_argument("--seeds", type=seeds, help="one seed, or a range such as 1-50 (default: 1)")
+    parser.add_argument("--seeds", type=seeds, help="seeds and ranges, such as 7,20-50 (default: 1)")
     parser.add_argument("--steps", type=int, default=30, help="the length of each walk (default: 30)")
     parser.add_argument("--replay", type=steps, action="append", default=[], help="repeat these steps")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="walks at a time (default: one for each core)")
