@@ -1,6 +1,5 @@
 //! Backups of asynchronous replicas, and restores into them.
 
-use strongroom_testkit::forwarder::Forwarder;
 use strongroom_testkit::mysql::installations;
 use strongroom_testkit::mysql::replication::Pair;
 use strongroom_testkit::wait;
@@ -44,29 +43,5 @@ fn only_a_replica_that_has_caught_up_gives_a_confirmed_snapshot() {
         };
         replica.query("mysql", second);
         assert_prints(&backup(), &["not confirmed", "replication is stopped"]);
-    }
-}
-
-#[test]
-fn slow_a_replica_that_has_just_reconnected_is_not_taken_for_current() {
-    for installation in installations("a_replica_that_has_just_reconnected_is_not_taken_for_current") {
-        let mut pair = Pair::start(&installation);
-        pair.primary.server.create("cmdb", HOSTS);
-        pair.catch_up();
-        let link = Forwarder::to(pair.primary.port);
-        pair.primary.port = link.port();
-        pair.repoint();
-        let place = room_with_source(&pair.replica.server.url("cmdb"));
-
-        pair.pause();
-        pair.primary.server.query("cmdb", "INSERT INTO host VALUES (2)");
-        // The replica reports that it runs, and has applied all it has, while its source's first answer is delayed.
-        link.delay_answers(1000);
-        pair.resume();
-        link.delay_answers(0);
-        let backup = place.run(&["backup", "cmdb"]).done();
-        let rows = place.run(&["export", "cmdb@latest", "--format=csv", "--class=host"]).done().out;
-        let is_confirmed = !format!("{}{}", backup.out, backup.err).contains("not confirmed");
-        assert!(!is_confirmed || rows.lines().any(|id| id == "2"), "{rows} {backup:#?}");
     }
 }

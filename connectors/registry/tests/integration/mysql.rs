@@ -10,7 +10,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use strongroom_connector::source::ConsistentView;
 use strongroom_connector_mysql::{MysqlOptions, MysqlSource};
-use strongroom_testkit::mysql::{Server, servers};
+use strongroom_testkit::forwarder::Forwarder;
+use strongroom_testkit::mysql::replication::Pair;
+use strongroom_testkit::mysql::{Server, installations, servers};
 
 use crate::conformance::reading::{open, place, read_class, read_part};
 
@@ -126,5 +128,28 @@ fn waiting_ddl_is_noticed_without_the_process_privilege() {
             scope.spawn(|| server.query("mysql", "ALTER TABLE cmdb.there ADD note text"));
             strongroom_testkit::wait::until("the capture gives way", || view.check().is_err());
         });
+    }
+}
+
+#[test]
+fn slow_a_replica_that_has_just_reconnected_is_not_taken_for_current() {
+    for installation in installations("a_replica_that_has_just_reconnected_is_not_taken_for_current") {
+        let mut pair = Pair::start(&installation);
+        pair.primary.server.create("cmdb", "CREATE TABLE host (id int PRIMARY KEY)");
+        pair.catch_up();
+        let link = Forwarder::to(pair.primary.port);
+        pair.primary.port = link.port();
+        pair.repoint();
+
+        pair.pause();
+        pair.primary.server.query("cmdb", "INSERT INTO host VALUES (1)");
+        // The replica reports that it runs, and has applied all it has, while its source's first answer is delayed.
+        link.delay_answers(1000);
+        pair.resume();
+        link.delay_answers(0);
+        let view = open_view(&pair.replica.server.url("cmdb"), MysqlOptions::default());
+        let is_confirmed = !view.facts().findings.iter().any(|it| it.message.contains("that the data is current"));
+        let rows = read_part(view.as_ref(), 0, place(view.as_ref(), "host"), 0).unwrap();
+        assert!(!is_confirmed || rows.len() == 1, "{:?}", view.facts().findings);
     }
 }
