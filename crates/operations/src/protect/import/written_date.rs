@@ -72,6 +72,10 @@ impl<'a> Rest<'a> {
         Some(month)
     }
 
+    fn word(self) -> &'a str {
+        self.0.split(|it: char| !it.is_ascii_alphabetic()).next().unwrap_or_default()
+    }
+
     fn is_at_digit(self) -> bool {
         self.0.starts_with(|it: char| it.is_ascii_digit())
     }
@@ -96,16 +100,13 @@ impl<'a> Rest<'a> {
             self.digits(1, 9);
         }
         self.skip(&[" "]);
-        let word = self.0.split(|it: char| !it.is_ascii_alphabetic()).next().unwrap_or_default();
-        let hour = hour.map_or(0, |hour| match word {
-            "am" => hour % 12,
-            "pm" => hour % 12 + 12,
-            _ => hour,
-        });
+        let half_day = ["am", "pm"].into_iter().zip([0, 12]).find(|(name, _)| self.word() == *name);
+        let hour = hour.map_or(0, |hour| half_day.map_or(hour, |(_, start)| hour % 12 + start));
+        self.skip(&["am ", "pm "]);
         let offset = self.0.split(['.', '_', ' ']).next().unwrap_or_default();
         let is_offset = offset.starts_with(['+', '-'])
             && offset.chars().skip(1).filter(|it| *it != ':').map(|it| it.is_ascii_digit()).eq([true; 4]);
-        let zone = if ["z", "utc", "gmt"].contains(&word) { " UTC".to_owned() } else { String::new() };
+        let zone = if ["z", "utc", "gmt"].contains(&self.word()) { " UTC".to_owned() } else { String::new() };
         let zone = if is_offset { format!(" {offset}") } else { zone };
         Some(format!("{hour:02}:{:02}:{:02}{zone}", minute.unwrap_or(0), second.unwrap_or(0)))
     }
@@ -136,6 +137,18 @@ fn with_month_name(mut rest: Rest<'_>) -> Option<Reading> {
     rest.separator();
     let year = rest.year()?;
     rest.reading([month, day], year, None)
+}
+
+/// Mar 5 02:00:07 UTC 2024, as `date` prints it.
+fn year_after_time(mut rest: Rest<'_>) -> Option<Reading> {
+    let month = rest.month_name()?;
+    rest.separator();
+    let (day, mut end) = (rest.number(true)?, rest);
+    for separator in [" ", ":", ":"] {
+        end.skip(&[separator]).then(|| end.digits(2, 2))??;
+    }
+    end.0 = end.0.trim_start_matches(|it: char| it.is_ascii_alphabetic() || it == ' ');
+    rest.reading([month, day], end.year()?, None)
 }
 
 /// 05-03-2024, 5.3.2024 or 05032024, in either order.
@@ -172,8 +185,8 @@ pub(super) fn readings(text: &str) -> Vec<Reading> {
         let starts = pairs.filter(|(before, (_, first))| first.is_ascii_alphanumeric() && !continues(*before, *first));
         starts.filter_map(|(_, (at, _))| text.get(at..).map(Rest))
     };
-    let calendar =
-        |rest| year_first(rest).or_else(|| with_month_name(rest)).map(|it| vec![it]).or_else(|| year_last(rest));
+    let unambiguous = |rest| year_first(rest).or_else(|| with_month_name(rest)).or_else(|| year_after_time(rest));
+    let calendar = |rest| unambiguous(rest).map(|it| vec![it]).or_else(|| year_last(rest));
     let Some((first, mut found)) = starts().find_map(|rest| Some((rest, calendar(rest)?))) else {
         return Vec::from_iter(starts().find_map(unix_time));
     };
@@ -203,6 +216,9 @@ mod tests {
             ("cmdb-2024-Mar-05.sql", "2024-03-05 00:00:00"),
             ("cmdb_05Mar2024_0200.sql", "2024-03-05 02:00:00"),
             ("cmdb-March-5-2024.sql", "2024-03-05 00:00:00"),
+            ("cmdb-Tue Mar  5 02:00:07 UTC 2024.sql", "2024-03-05 02:00:07 UTC"),
+            ("cmdb-Tue Mar  5 02:00:07 PM UTC 2024.sql", "2024-03-05 14:00:07 UTC"),
+            ("-- Dumped on Mon Mar 25 14:00:07 2024", "2024-03-25 14:00:07"),
             ("cmdb-25.03.2024.sql", "2024-03-25 00:00:00"),
             ("cmdb-03-25-2024_0210.sql", "2024-03-25 02:10:00"),
             ("cmdb-25032024.sql", "2024-03-25 00:00:00"),
