@@ -13,15 +13,18 @@ use strongroom_core::error::Code;
 use super::location::SqliteLocation;
 use super::{math, quote};
 
+pub(super) fn missing_file(location: &SqliteLocation) -> SourceError {
+    SourceError::engine(Code::SourceUnreachable, location.shown(), "the file does not exist")
+        .advise("Check the path in the URL, and that its volume is mounted.")
+}
+
 /// Opens a database that must be there, read-only, and says where it really lies.
 pub(super) fn open_read_only(
     location: &SqliteLocation,
     busy_wait: Duration,
 ) -> Result<(Connection, PathBuf), SourceError> {
     let subject = location.shown();
-    let path = location
-        .resolve()?
-        .ok_or_else(|| SourceError::engine(Code::SourceUnreachable, &subject, "the file does not exist"))?;
+    let path = location.resolve()?.ok_or_else(|| missing_file(location))?;
     if !path.is_file() {
         return Err(SourceError::engine(Code::SourceUnreachable, subject, "this is not a file"));
     }

@@ -28,7 +28,7 @@ use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, DynamicValue, Encoded};
 
-use super::connect::{failed, open, pragma_word};
+use super::connect::{failed, missing_file, open, pragma_word};
 use super::insert::{Inserter, bind, is_wide};
 use super::location::SqliteLocation;
 use super::rows::{Which, read_rows};
@@ -68,8 +68,7 @@ impl SqliteLive {
     }
 
     fn path(&self) -> Result<PathBuf, SourceError> {
-        let missing = || SourceError::engine(Code::SourceUnreachable, self.location.shown(), "the file does not exist");
-        self.location.resolve()?.filter(|path| path.is_file()).ok_or_else(missing)
+        self.location.resolve()?.filter(|path| path.is_file()).ok_or_else(|| missing_file(&self.location))
     }
 }
 

@@ -189,7 +189,8 @@ fn a_delta_asks_first_keeps_what_the_profile_leaves_out_and_refuses_too_much() {
     place.change("cmdb", "DELETE FROM port; DELETE FROM tag");
     needs_full_restore(&delta("--plan"), "most records differ (122 of 182)");
     delta("--class port").ended_with(2);
-    assert_prints(&run(&place, "restore cmdb@latest --delta --to sqlite:none").ended_with(1), &["leave --delta out"]);
+    let missing = run(&place, "restore cmdb@latest --delta --to sqlite:none").ended_with(1);
+    assert_prints(&missing, &["Check the path", "leave --delta out"]);
 }
 
 #[test]
