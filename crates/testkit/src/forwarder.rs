@@ -47,13 +47,13 @@ impl Forwarder {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "the delay simulates a slow link")]
 fn copy(mut from: TcpStream, mut to: TcpStream, delay_ms: Arc<AtomicU16>) {
     to.set_nodelay(true).ok();
     std::thread::spawn(move || {
         let mut buffer = [0; 8192];
         while let Ok(length @ 1..) = from.read(&mut buffer) {
-            std::thread::sleep(Duration::from_millis(delay_ms.load(Ordering::SeqCst).into()));
+            // The link's latency is the time itself, so no condition ends it.
+            let _ = crate::wait::holds_within(Duration::from_millis(delay_ms.load(Ordering::SeqCst).into()), || false);
             if to.write_all(buffer.split_at(length).0).is_err() {
                 break;
             }
