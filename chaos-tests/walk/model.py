@@ -90,7 +90,7 @@ class Model:
     holds: dict[str, str] = field(default_factory=dict)
     # The periods around the steps of the wall clock in which the hosts may doubt it.
     doubts: list[tuple[float, float]] = field(default_factory=list)
-    # When each snapshot was first listed. The catalog misdates one whose commit meets a step of the clock.
+    # When each snapshot was first listed. The catalog may misdate one without an interval if the clock steps.
     listed: dict[str, float] = field(default_factory=dict)
     # The snapshots that never reached a depot, and that the operator discarded after a failover.
     discarded: set[str] = field(default_factory=set)

@@ -186,7 +186,7 @@ impl AgentService {
             // An imported dump's date does not come from the agent's clock, so it is no evidence of clock skew.
             asked.cut_age_ms = strongroom_retention::elapsed_ms(signed.head().started, self.clock.wall());
         }
-        let command = commit::command(&asked, &signed)?;
+        let command = commit::command(&asked, &signed, self.clock.wall())?;
         let (upload, snapshot) = (command.upload, command.snapshot);
         let done = match ask(&self.engine, in_session(command.into(), peer, within)?).await {
             Ok(answer) => done(answer),

@@ -8,9 +8,10 @@ use strongroom_core::id::{SourceId, UploadId};
 use strongroom_core::incident::IncidentKind;
 use strongroom_core::manifest::{ManifestHead, SignedHead};
 use strongroom_core::seal::VerifyingKey;
-use strongroom_core::time::WallTime;
+use strongroom_core::time::{Interval, WallTime};
 use strongroom_proto::agents::v1::CommitSnapshotRequest;
 use strongroom_proto::common::v1::Failure;
+use strongroom_retention::elapsed_ms;
 
 use crate::server::engine::Engine;
 use crate::server::failure::rejected;
@@ -40,10 +41,28 @@ pub(crate) fn claimed_source(signed_head: &[u8]) -> Result<SourceId, Failure> {
 }
 
 /// Converts a signed head into a commit command.
-pub(super) fn command(asked: &CommitSnapshotRequest, signed: &SignedHead) -> Result<CommitSnapshot, Failure> {
-    let source = signed.head().source;
-    let by = CommittingUpload { source, upload: UploadId(fixed(&asked.upload, "an upload's id")?), epoch: asked.epoch };
-    Ok(CommitSnapshot::of_head(signed.head(), signed.manifest_bytes(), by, asked.cut_age_ms))
+pub(super) fn command(
+    asked: &CommitSnapshotRequest,
+    signed: &SignedHead,
+    now: WallTime,
+) -> Result<CommitSnapshot, Failure> {
+    let (head, upload) = (signed.head(), UploadId(fixed(&asked.upload, "an upload's id")?));
+    let by = CommittingUpload { source: head.source, upload, epoch: asked.epoch };
+    let age_ms = snapshot_age_ms(asked.cut_age_ms, head.started, head.interval, now);
+    Ok(CommitSnapshot::of_head(head, signed.manifest_bytes(), by, age_ms))
+}
+
+/// The age by which the catalog dates a snapshot. The agent's figure holds if its clock is wrong by a constant, but
+/// not if a clock has jumped since the snapshot. A start that the measured interval confirms then takes its place.
+fn snapshot_age_ms(reported_ms: u64, started: WallTime, interval: Option<Interval>, now: WallTime) -> u64 {
+    let is_confirmed = interval.is_some_and(|it| !is_later(it.lo, started) && !is_later(started, it.hi));
+    let reported = WallTime(now.0.saturating_sub_unsigned(reported_ms.saturating_mul(1_000)));
+    let has_jumped = is_later(started, reported) || is_later(reported, started);
+    if is_confirmed && has_jumped && !is_later(started, now) { elapsed_ms(started, now) } else { reported_ms }
+}
+
+const fn is_later(one: WallTime, other: WallTime) -> bool {
+    one.0.saturating_sub(other.0) > TIME_OFF_US_MAX
 }
 
 /// Detects a head that is dated in the future, or before the previous snapshot. The head is still accepted: a wrong
@@ -55,7 +74,6 @@ pub(super) fn false_time(
     now: WallTime,
 ) -> Option<DetectedIncident> {
     let (lo, hi) = head.interval.map_or((head.started, head.started), |interval| (interval.lo, interval.hi));
-    let is_later = |one: WallTime, other: WallTime| one.0.saturating_sub(other.0) > TIME_OFF_US_MAX;
     if is_later(lo.max(head.started), now) {
         return Some(DetectedIncident(IncidentKind::FalseTime, "postdated"));
     }
@@ -110,5 +128,40 @@ pub(super) async fn explain_fork(engine: &Engine, head: &ManifestHead, failure: 
             ..failure
         },
         _ => failure,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY_MS: u64 = 86_400_000;
+    const NOW: WallTime = WallTime(1_800_000_000_000_000);
+
+    fn ago(ms: u64) -> WallTime {
+        WallTime(NOW.0.saturating_sub_unsigned(ms * 1_000))
+    }
+
+    fn at(time: WallTime) -> Interval {
+        Interval { lo: time, hi: time }
+    }
+
+    #[test]
+    fn a_jump_of_a_clock_before_the_commit_does_not_move_the_snapshot() {
+        assert_eq!(snapshot_age_ms(4 * DAY_MS + 8_000, ago(8_000), Some(at(ago(7_900))), NOW), 8_000);
+        assert_eq!(snapshot_age_ms(0, ago(DAY_MS), Some(at(ago(DAY_MS))), NOW), DAY_MS);
+    }
+
+    #[test]
+    fn the_reported_age_holds_without_contrary_evidence() {
+        let tomorrow = strongroom_retention::later(NOW, DAY_MS);
+        for (started, interval) in [
+            (ago(60_000), Some(at(ago(60_000)))),
+            (ago(DAY_MS), Some(at(ago(8_000)))),
+            (ago(DAY_MS), None),
+            (tomorrow, Some(at(tomorrow))),
+        ] {
+            assert_eq!(snapshot_age_ms(8_000, started, interval, NOW), 8_000, "{started} in {interval:?}");
+        }
     }
 }
