@@ -5,6 +5,7 @@ pub mod pass;
 pub(crate) mod sets;
 
 use strongroom_core::id::{DepotId, PackId, SourceId};
+use strongroom_core::receipt::manifest_entry;
 use strongroom_core::time::WallTime;
 use strongroom_failover::detector::Liveness;
 use strongroom_retention::Sequences;
@@ -26,11 +27,14 @@ use crate::state::catalog::retention::{
     self as tables, Forgotten, Reports, RetentionSettings, Settings, Tracked, entry, holds, indispensable, newest,
 };
 use crate::state::cluster::forced_bootstrap::Refoundings;
-use crate::state::placement::{DepotConditions, Placement};
+use crate::state::placement::{DepotConditions, Placement, is_protected, signers_of, snapshot_holders};
 use crate::state::query::{self, PAGE_ROWS_MAX};
 use crate::state::registry::contracts::Journals;
 use crate::state::registry::depots::DepotState;
 use crate::state::residency;
+
+/// The most snapshots whose copies are looked up for one deletion order, from the newest that has absorbed a journal.
+const ABSORBING_CHECKED_MAX: usize = 256;
 
 /// The retention settings that apply to all sources.
 pub fn settings(rows: &Rows) -> Result<Settings, Unreadable> {
@@ -143,7 +147,20 @@ pub fn history(rows: &Rows, source: SourceId, after: u64) -> Result<Vec<Entry>, 
     let remaining = Sequences::range(after.saturating_add(1), newest(rows, source)?);
     let remaining = remaining.without(&rows.get::<Forgotten>(&source)?.unwrap_or_default().collected);
     let page = remaining.numbers().take(PAGE_ROWS_MAX);
-    page.filter_map(|sequence| entry(rows, source, sequence, &unordered).transpose()).collect()
+    let checked = |entry: Entry| {
+        Ok(Entry { is_protected: entry.is_protected && was_uploaded(rows, source, entry.sequence)?, ..entry })
+    };
+    page.filter_map(|sequence| entry(rows, source, sequence, &unordered).transpose()).map(|it| checked(it?)).collect()
+}
+
+/// Whether a depot ever had a snapshot's manifest. A snapshot without one can't be read, and must displace no other.
+fn was_uploaded(rows: &Rows, source: SourceId, sequence: u64) -> Result<bool, Unreadable> {
+    if !query::copies(rows, manifest_entry(source, sequence).0)?.is_empty() {
+        return Ok(true);
+    }
+    // Depots of release 0.1.0 confirm no manifests.
+    let Some((id, row)) = tables::snapshot_at(rows, source, sequence)? else { return Ok(false) };
+    Ok(!snapshot_holders(rows, &id, &row)?.is_empty())
 }
 
 /// The order that tells a depot what to delete of a source.
@@ -196,8 +213,40 @@ pub fn extended_order(
         absorbing: absorbing(rows, source)?,
         replicas: journal_replicas(rows, source, conditions)?,
         erasures: tables::erasures::list(rows, source)?,
-        journal: tables::journal::obsolete_bases(rows, &state)?,
+        journal: deletable_journal(rows, &state, depot)?,
     })
+}
+
+/// The snapshots whose following journal segments a depot may delete.
+///
+/// A snapshot is marked as protected by the receipts for its packs, and its agent may be lost before it uploads the
+/// manifest. So segments stay unless this depot has the snapshot that absorbed them, or enough others have it.
+fn deletable_journal(rows: &Rows, state: &SourceState, depot: DepotId) -> Result<Sequences, Unreadable> {
+    let (source, collected) = (state.source, &state.deletions.collected);
+    let obsolete = tables::journal::obsolete_bases(rows, state)?;
+    let chains = rows.get::<Tracked>(&source)?.map(|it| it.chains).unwrap_or_default();
+    let (candidates, mut needed) = (obsolete.without(collected), Sequences::default());
+    let mut next = candidates.last();
+    for _ in 0..ABSORBING_CHECKED_MAX {
+        let Some(base) = next else { break };
+        let (mut checked_from, absorbing) = (base, base.saturating_add(1));
+        if !is_stored(rows, source, absorbing, depot)? {
+            needed = needed.union(&Sequences::range(base, base));
+        } else if let Some(start) = chains.starts.floor(absorbing).filter(|_| absorbing <= chains.known) {
+            // A depot confirms an increment only while it has the earlier snapshots of its chain.
+            checked_from = start.saturating_sub(1);
+        }
+        next = checked_from.checked_sub(1).and_then(|before| candidates.floor(before));
+    }
+    Ok(obsolete.without(&needed))
+}
+
+/// Whether a depot has confirmed a snapshot, or the snapshot has all its copies elsewhere.
+fn is_stored(rows: &Rows, source: SourceId, sequence: u64, depot: DepotId) -> Result<bool, Unreadable> {
+    if signers_of(rows, manifest_entry(source, sequence).0)?.contains(&depot) {
+        return Ok(true);
+    }
+    tables::snapshot_at(rows, source, sequence)?.map_or(Ok(false), |(id, row)| is_protected(rows, &id, &row))
 }
 
 /// The undamaged snapshots that have absorbed the journal segments before them, for [`ExtendedOrder::absorbing`].

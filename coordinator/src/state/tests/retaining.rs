@@ -3,7 +3,7 @@
 use strongroom_core::contract::{BackupPolicy, Cadence, Retention};
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::DepotId;
-use strongroom_core::receipt::manifest_entry;
+use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
 use strongroom_core::time::WallTime;
 use strongroom_retention::Sequences;
 use strongroom_retention::change::Change;
@@ -62,6 +62,14 @@ fn run(world: &mut World, number: u8) {
     world.done(FinishRun { run: run_id(number), outcome });
 }
 
+/// Registers a depot's receipt for manifests.
+fn confirm(world: &mut World, depot: u8, sequences: &[u64]) {
+    for sequence in sequences {
+        let (packs, digest) = (vec![manifest_entry(source_id(1), *sequence).0], 100 + u8::try_from(*sequence).unwrap());
+        world.done(RegisterReceipt { packs, ..receipt(1, 1, depot, &[digest]) });
+    }
+}
+
 /// The snapshots that the retention rules would forget.
 fn due(world: &World) -> Vec<u64> {
     let (rows, wall) = (world.machine.rows(), world.machine.stamp().wall);
@@ -104,6 +112,18 @@ fn both_sides_of_a_suspect_change_are_kept_until_it_is_accepted() {
     world.done(AcceptSnapshot { source, sequence: 3 });
     world.done(suspect(3, snapshot_id(1, 3)));
     assert_eq!(due(&world), [1, 2, 3, 4]);
+}
+
+#[test]
+fn a_snapshot_whose_manifest_was_never_uploaded_displaces_nothing() {
+    let mut world = active();
+    (1..=3).for_each(|number| run(&mut world, number));
+    for depot in [1, 2] {
+        confirm(&mut world, depot, &[CONFIRMS_MANIFESTS, 1, 2]);
+    }
+    assert_eq!(due(&world), [1]);
+    confirm(&mut world, 1, &[3]);
+    assert_eq!(due(&world), [1, 2]);
 }
 
 #[test]
@@ -219,8 +239,8 @@ fn a_depot_can_skip_snapshots_only_during_a_recovery_and_no_other_depot_deletes_
     assert_eq!(world.refused(skip(12)), Refusal::Fenced(1));
 }
 
-#[test]
-fn absorbed_segments_are_deleted_after_the_trash_period_and_never_under_a_hold() {
+/// A continuous source with four snapshots, of which the second and the fourth have absorbed the journal before them.
+fn with_absorbed_journals() -> World {
     let (mut world, source) = (active(), source_id(1));
     let mut policy = policy_document(2, 2, &["de"]).contract().clone();
     policy.cadence = Cadence::new(policy.cadence.snapshots(), true);
@@ -233,13 +253,34 @@ fn absorbed_segments_are_deleted_after_the_trash_period_and_never_under_a_hold()
         world.done(ReportComparison { source, report: serde_json::from_str(&report.to_string()).unwrap() });
         run(&mut world, number);
     }
-    let ordered = |world: &World, later_ms: u64| -> Vec<u64> {
-        let rows = world.machine.rows();
-        let now = retention::now(rows, world.now_ms + later_ms, world.machine.stamp().wall, false).unwrap();
-        let order =
-            retention::extended_order(rows, source, DepotId([1; 16]), now, &DepotConditions::default()).unwrap();
-        order.journal.numbers().collect()
-    };
+    world
+}
+
+/// The bases of the journal segments that depot 1 is ordered to delete, some time from now.
+fn ordered(world: &World, later_ms: u64) -> Vec<u64> {
+    let rows = world.machine.rows();
+    let now = retention::now(rows, world.now_ms + later_ms, world.machine.stamp().wall, false).unwrap();
+    let order = retention::extended_order(rows, source_id(1), DepotId([1; 16]), now, &DepotConditions::default());
+    order.unwrap().journal.numbers().collect()
+}
+
+#[test]
+fn segments_stay_until_the_manifest_of_the_snapshot_that_absorbed_them_is_stored() {
+    let mut world = with_absorbed_journals();
+    confirm(&mut world, 1, &[CONFIRMS_MANIFESTS, 1, 3]);
+    confirm(&mut world, 2, &[CONFIRMS_MANIFESTS, 1, 3]);
+    assert!(ordered(&world, 60_000).is_empty());
+    confirm(&mut world, 1, &[4]);
+    assert_eq!(ordered(&world, 60_000), [3], "a later full snapshot does not stand in for the second");
+    confirm(&mut world, 2, &[2]);
+    assert_eq!(ordered(&world, 60_000), [3], "one copy in another depot is too few");
+    confirm(&mut world, 1, &[2]);
+    assert_eq!(ordered(&world, 60_000), [1, 3]);
+}
+
+#[test]
+fn absorbed_segments_are_deleted_after_the_trash_period_and_never_under_a_hold() {
+    let mut world = with_absorbed_journals();
     assert_eq!((ordered(&world, 0), ordered(&world, 60_000)), (vec![], vec![1, 3]));
     let reason = HoldReason::try_from("case 7".to_owned()).unwrap();
     world.done(change(Change::AddHold { id: 1, scope: Scope::Snapshot(4), reason: reason.clone() }));
