@@ -210,7 +210,9 @@ impl Collector<'_> {
         may_go_on: &mut dyn FnMut() -> bool,
     ) -> Result<Swept, BackendError> {
         let swept = self.sweep(packs, may_go_on)?.and(self.sweep_journal(order, may_go_on)?);
-        let due = self.sequences()?.within(manifests);
+        let stored = self.sequences()?;
+        self.claim_damaged_packs(&stored.within(&order.tombstones.collected))?;
+        let due = stored.within(manifests);
         if swept.is_interrupted || due.is_empty() {
             return Ok(swept);
         }
@@ -223,6 +225,17 @@ impl Collector<'_> {
             }
         }
         Ok(swept.and(self.delete(files, may_go_on)?))
+    }
+
+    /// Makes [`Self::packs`] list the packs of these snapshots whose header is corrupt. In a shared repository, only a
+    /// manifest shows whose they are, so call this before it is deleted.
+    fn claim_damaged_packs(&self, sequences: &Sequences) -> Result<(), BackendError> {
+        let Some(view) = self.depot.view().filter(|_| !sequences.is_empty()) else { return Ok(()) };
+        let mut named = BTreeSet::new();
+        for read in self.heads(sequences.numbers()) {
+            named.extend(read?.1.iter().flat_map(|head| &head.packs_added).map(|it| it.pack));
+        }
+        view.claim(&named)
     }
 
     /// Deletes the journal, then all manifests from newest to oldest, then all packs, so that no manifest outlives the
@@ -243,6 +256,7 @@ impl Collector<'_> {
 
     fn remove_snapshots(&self, role: Role, may_go_on: &mut dyn FnMut() -> bool) -> Result<Swept, BackendError> {
         let sequences = self.sequences()?;
+        self.claim_damaged_packs(&sequences)?;
         for sequence in sequences.numbers().rev() {
             let swept = self.delete([(StoredFile::Manifest(self.source, sequence), 0)], may_go_on)?;
             if swept == Swept::default() {

@@ -199,8 +199,8 @@ pub trait Stores: Send + Sync {
     /// Returns the repository of a source, if it has one.
     fn find(&self, source: SourceId, domain: DomainId, profile: CipherSuite) -> Result<Option<Depot>, DepotError>;
 
-    /// Deletes an erased source's object versions that delete markers hide in an object store. Used when [`Self::find`]
-    /// finds no repository for the source.
+    /// Deletes what is left of an erased source for which [`Self::find`] finds no repository: object versions that
+    /// delete markers hide, and in a shared repository its quarantined packs and its list of erased records.
     fn erase_hidden(&self, _source: SourceId, _domain: DomainId) -> Result<Deletion, BackendError> {
         Ok(Deletion::Done)
     }

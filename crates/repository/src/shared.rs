@@ -3,7 +3,7 @@
 //! A source's view lists and opens only that source's manifests and packs. A pack's source is read from its clear
 //! header, and cached. The keyring file is common to all sources: the depot server merges into it and extracts from it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -151,6 +151,22 @@ impl SourceView {
     /// Records a pack's source, so that its header need not be read.
     pub fn assign(&self, pack: PackId, source: SourceId) {
         self.repository.owners().insert(pack, source);
+    }
+
+    /// Assigns to this source the stored packs that its manifests name, whatever their corrupt headers say. Another
+    /// source's pack stays that source's.
+    #[doc(hidden)]
+    pub fn claim(&self, named: &BTreeSet<PackId>) -> Result<(), BackendError> {
+        let is_unclaimed =
+            |pack: &PackId| named.contains(pack) && self.repository.cached_owner(*pack) != Some(self.source);
+        for pack in self.whole().list_packs()?.items.into_iter().map(|it| it.pack).filter(is_unclaimed) {
+            match self.open_pack(pack) {
+                Ok(_) => self.assign(pack, self.source),
+                Err(BackendError::NoPack { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// Parses the keyring file, unless it is the cached one. It holds all sources, and every upload reads it.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::SourceId;
 use strongroom_core::merkle::labelled_hash;
+use strongroom_retention::Sequences;
 use strongroom_retention::order::Tombstones;
 
 use crate::Depot;
@@ -49,9 +50,21 @@ impl Depot {
         let stored = self.tombstones(source)?;
         let collected = stored.collected.union(&ordered.collected);
         let tombstones = Tombstones { forgotten: ordered.forgotten.union(&collected), collected };
-        if tombstones == stored {
-            return Ok(());
-        }
+        if tombstones == stored { Ok(()) } else { self.write_tombstones(source, tombstones) }
+    }
+
+    /// Records that a collected snapshot is stored again, with all its files.
+    #[doc(hidden)]
+    pub fn remove_tombstone(&self, source: SourceId, sequence: u64) -> Result<(), BackendError> {
+        let (Tombstones { forgotten, collected }, one) =
+            (self.tombstones(source)?, Sequences::range(sequence, sequence));
+        self.write_tombstones(
+            source,
+            Tombstones { forgotten: forgotten.without(&one), collected: collected.without(&one) },
+        )
+    }
+
+    fn write_tombstones(&self, source: SourceId, tombstones: Tombstones) -> Result<(), BackendError> {
         let file = File { version: VERSION, checksum: checksum(self.profile(), source, &tombstones), tombstones };
         self.backend().put_tombstones(source, &serde_json::to_vec(&file).unwrap_or_default())
     }

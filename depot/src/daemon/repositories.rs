@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{DomainId, SourceId};
+use strongroom_host::segments::SegmentName;
 use strongroom_host::{Home, chain_of};
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::{Disk, DiskError, DiskOp, RealDisk, durable_replace};
@@ -173,8 +174,10 @@ impl Repositories {
     fn exists(&self, source: SourceId, domain: DomainId) -> Result<bool, DepotError> {
         if let Some(shared) = self.shared_by(domain) {
             let view = shared.view(source);
+            // A depot that stood in for another between two snapshots has only journal segments.
             return Ok(self.is_open(source)
                 || !view.sequences(source)?.is_empty()
+                || !view.backend().list_segments_after(source, SegmentName::before(0))?.is_empty()
                 || shared.has_known_packs(source)?);
         }
         Ok(match self.root.join(&path_of(source, domain)) {
@@ -241,12 +244,12 @@ impl Stores for Repositories {
     }
 
     fn erase_hidden(&self, source: SourceId, domain: DomainId) -> Result<Deletion, BackendError> {
-        let Storage::Store(store) = &self.root else { return Ok(Deletion::Done) };
-        if self.shared_by(domain).is_some() {
-            store.erase_hidden(source, true)
-        } else {
-            store.below(&format!("{domain}/{source}")).erase_hidden(source, false)
+        // In a shared repository, quarantined packs and the list of erased records outlast the removal of a copy.
+        if let Some(shared) = self.shared_by(domain) {
+            return shared.view(source).backend().erase_hidden(source, true);
         }
+        let Storage::Store(store) = &self.root else { return Ok(Deletion::Done) };
+        store.below(&path_of(source, domain)).erase_hidden(source, false)
     }
 
     fn find(&self, source: SourceId, domain: DomainId, profile: CipherSuite) -> Result<Option<Depot>, DepotError> {

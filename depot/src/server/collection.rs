@@ -22,8 +22,8 @@ use strongroom_core::time::MonotonicTime;
 use strongroom_host::chain_of;
 use strongroom_platform::mutant::{Mutant, is_active};
 use strongroom_platform::threads;
-use strongroom_retention::HOUR_MS;
 use strongroom_retention::order::{ExtendedOrder, Order, Report, Role};
+use strongroom_retention::{HOUR_MS, Sequences};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -84,6 +84,8 @@ struct Progress {
     surplus_since_ms: Option<u64>,
     /// Whether the latest deletion order came from a cluster that keeps the manifests of collected snapshots.
     keeps_manifests: bool,
+    /// The snapshots that this depot's tombstones list as collected, and the latest deletion order does not.
+    retained_again: Sequences,
 }
 
 /// Marks a read as in progress until the guard is dropped.
@@ -122,6 +124,11 @@ impl Collections {
     /// Whether the manifests of all collected snapshots are to be replicated.
     pub(super) fn keeps_manifests(&self, source: SourceId) -> bool {
         locked(&self.progress).get(&source).is_some_and(|it| it.keeps_manifests)
+    }
+
+    /// The collected snapshots that a recovered coordinator needs again.
+    pub(super) fn retained_again(&self, source: SourceId) -> Sequences {
+        locked(&self.progress).get(&source).map(|it| it.retained_again.clone()).unwrap_or_default()
     }
 
     /// Whether this depot's whole copy of `source` may be removed: nobody is reading it, and no agent is adding to its
@@ -295,6 +302,11 @@ impl Pass {
         };
         if let Some(depot) = &depot {
             Collector { depot, source, signers: &[] }.accept(order)?;
+            let lost = depot.tombstones(source)?.collected.without(&order.tombstones.collected);
+            let is_wanted = !lost.without(&order.tombstones.forgotten).is_empty();
+            self.with_progress(|progress| {
+                progress.retained_again = if is_wanted { lost } else { Sequences::default() }
+            });
         }
         Ok(depot)
     }

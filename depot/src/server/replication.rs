@@ -13,6 +13,8 @@
 //!
 //! Replication needs no agent. If an agent starts an upload of the same source, replication stops to let it proceed.
 
+mod reinstatement;
+
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -21,7 +23,7 @@ use std::time::Duration;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, MerkleRoot, PackId};
 use strongroom_core::incident::{Incident, IncidentKind};
-use strongroom_core::manifest::{PackRef, VerifiedManifest};
+use strongroom_core::manifest::{ManifestHead, PackRef, VerifiedManifest};
 use strongroom_core::seal::Keyring;
 use strongroom_core::upload::{DATA_BYTES_MAX, Found, Object, TransferId};
 use strongroom_platform::clock::pause;
@@ -81,7 +83,8 @@ impl Server {
     /// the replication.
     pub async fn fill(&self, assignment: Assignment, others: Vec<(DepotId, Depot)>) -> Result<Replicated, Refusal> {
         let keeps_manifests = self.collections.keeps_manifests(assignment.source);
-        self.copy(assignment, others, move |replicator| replicator.replicate(keeps_manifests)).await
+        let retained = self.collections.retained_again(assignment.source);
+        self.copy(assignment, others, move |replicator| replicator.replicate(keeps_manifests, &retained)).await
     }
 
     /// Replaces corrupt or missing files with copies from `others`. Returns the damage that no peer could repair.
@@ -129,13 +132,13 @@ impl Replicator {
         Ok(self.site.stores.of(*source, welcome.domain, welcome.signer.profile())?)
     }
 
-    fn replicate(mut self, keeps_manifests: bool) -> Result<Replicated, Refusal> {
+    fn replicate(mut self, keeps_manifests: bool, retained_again: &Sequences) -> Result<Replicated, Refusal> {
         let (depot, source) = (self.depot()?, self.assignment.source);
         let here = depot.sequences(source)?;
         let lacking = Sequences::range(1, self.assignment.newest).without(&here.iter().copied().collect());
-        let mut filled = Replicated::default();
-        if lacking.is_empty() && !self.assignment.is_uncounted && self.assignment.unconfirmed.is_empty() {
-            return Ok(filled);
+        let is_complete = lacking.is_empty() && retained_again.is_empty();
+        if is_complete && !self.assignment.is_uncounted && self.assignment.unconfirmed.is_empty() {
+            return Ok(Replicated::default());
         }
         let tombstones = depot.tombstones(source)?;
         let pruned = if keeps_manifests { Sequences::default() } else { tombstones.prunable() };
@@ -152,6 +155,8 @@ impl Replicator {
         if !lacking.is_empty() {
             self.copy_keyring(&depot)?;
         }
+        let mut filled = self.reinstate(&depot, &mut arrivals, retained_again)?;
+        lacking.retain(|sequence| self.collected.contains(*sequence) || !retained_again.contains(*sequence));
         for sequence in lacking {
             if let Some(bytes) = self.copy_snapshot(&depot, &mut arrivals, sequence)? {
                 filled = Replicated { snapshots: filled.snapshots + 1, bytes: filled.bytes + bytes };
@@ -272,14 +277,24 @@ impl Replicator {
     /// complete snapshot, or an earlier snapshot on which it depends. Later snapshots that don't depend on this
     /// snapshot can still be copied.
     fn copy_snapshot(&mut self, depot: &Depot, arrivals: &mut Arrivals, sequence: u64) -> Result<Option<u64>, Refusal> {
-        let source = self.assignment.source;
         let Some((manifest, bytes)) = self.find_manifest(sequence)? else { return Ok(None) };
-        let head = manifest.head();
         if self.collected.contains(sequence) {
             depot.put_manifest(&bytes)?;
             self.confirm(depot, &[sequence]);
             return Ok(Some(0));
         }
+        self.store_snapshot(depot, arrivals, manifest.head(), &bytes)
+    }
+
+    /// Like [`Self::copy_snapshot`], with the committed manifest given.
+    fn store_snapshot(
+        &mut self,
+        depot: &Depot,
+        arrivals: &mut Arrivals,
+        head: &ManifestHead,
+        manifest: &[u8],
+    ) -> Result<Option<u64>, Refusal> {
+        let (source, sequence) = (self.assignment.source, head.sequence);
         if !head.restarts_packs && !has_manifest(depot, source, sequence.saturating_sub(1))? {
             return Ok(None);
         }
@@ -299,7 +314,7 @@ impl Replicator {
         } else {
             extend_for_snapshot(depot, head)?;
         }
-        depot.put_manifest(&bytes)?;
+        depot.put_manifest(manifest)?;
         self.last_copied = Some(sequence);
         self.confirm(depot, &[sequence]);
         Ok(Some(copied))

@@ -5,6 +5,7 @@ mod dishonest_peer;
 mod object_store;
 mod prefetch;
 mod presence;
+mod reinstatement;
 mod residency;
 mod corruption;
 mod segments;

@@ -2,15 +2,20 @@
 
 use std::path::Path;
 
+use strongroom_core::id::SnapshotId;
+use strongroom_host::segments::SegmentName;
 use strongroom_platform::disk::RealDisk;
+use strongroom_retention::Sequences;
+use strongroom_retention::order::{ExtendedOrder, Role as CopyRole};
 use tempfile::TempDir;
 
 use super::super::keyrings::{KeyringState, StoredKeyring, store_keyring};
 use super::object_store::{Bucket, Daemon, settings, upload};
 use super::*;
-use crate::backend::{Backend, DirectoryBackend};
+use crate::backend::{Backend, Deletion, DirectoryBackend};
 use crate::daemon::Layout;
 use crate::discover::repositories;
+use crate::gc::Collector;
 use crate::testing::frames;
 
 /// A source that the room has backed up already, and its pack.
@@ -35,10 +40,15 @@ fn create_room(world: &World, backend: Arc<dyn Backend>) -> Depot {
 fn on_directory(world: &World) -> (TempDir, Depot, Daemon) {
     let directory = tempfile::tempdir().unwrap();
     let room = create_room(world, Arc::new(DirectoryBackend::new(Arc::new(RealDisk::open(directory.path()).unwrap()))));
+    let daemon = start_in(&directory);
+    (directory, room, daemon)
+}
+
+fn start_in(directory: &TempDir) -> Daemon {
     let mut settings = settings(None);
     settings.layout = Layout::Shared;
     settings.directory = Some(Path::new("..").join(directory.path().file_name().unwrap()));
-    (directory, room, Daemon::open(&settings))
+    Daemon::open(&settings)
 }
 
 async fn is_extended_in_place_and_read_by_source(world: &World, room: &Depot, daemon: &Daemon) {
@@ -133,4 +143,90 @@ async fn a_source_repairs_its_own_files_and_cannot_replace_those_of_another() {
     assert!(room.read_keyring().unwrap().unwrap().sources().eq([SOURCE, EARLIER]));
 
     assert!(matches!(view.backend().receive_pack(SOURCE, EARLIER_PACK, 0), Err(BackendError::PackExists { .. })));
+}
+
+#[test]
+fn a_source_that_has_only_journal_segments_is_found_after_a_restart() {
+    let world = World::new(1, 1_000);
+    let (_directory, room, daemon) = on_directory(&world);
+    let name = SegmentName { base_sequence: 4, base: SnapshotId([4; 16]), number: 1 };
+    room.backend().put_segment(SOURCE, name, b"segment").unwrap();
+
+    let depot = daemon.depot(SOURCE).unwrap();
+    let collector = Collector { depot: &depot, source: SOURCE, signers: &[] };
+    assert_eq!(collector.inventory().unwrap().packs, 1);
+    collector.remove_all(CopyRole::Erased, &mut || true).unwrap();
+    assert_eq!(room.backend().list_segments(SOURCE, 0).unwrap(), []);
+}
+
+#[test]
+fn an_erasure_deletes_what_a_removed_copy_has_left() {
+    let world = World::new(1, 1_000);
+    let (directory, room, daemon) = on_directory(&world);
+    for (source, pack) in [(SOURCE, PackId([1; 16])), (EARLIER, PackId([2; 16]))] {
+        world.domain.put_as(&room, (source, pack), &frames(&bodies(1, 1, 100))).unwrap();
+        room.backend().quarantine(pack).unwrap();
+        room.backend().put_erasures(source, b"erasures").unwrap();
+    }
+    assert!(daemon.depot(SOURCE).is_none());
+
+    assert_eq!(daemon.repositories.erase_hidden(SOURCE, Domain::id()).unwrap(), Deletion::Done);
+    let has_erasures = |source| room.backend().read_erasures(source).unwrap().is_some();
+    assert_eq!([SOURCE, EARLIER].map(has_erasures), [false, true]);
+    assert_eq!(std::fs::read_dir(directory.path().join("damaged")).unwrap().count(), 1);
+}
+
+/// Uploads a snapshot, corrupts its pack's header at an offset, and lets a restarted daemon delete it.
+async fn delete_with_corrupt_header(offset: u64, delete: impl Fn(Collector<'_>)) {
+    let world = World::new(1, 1_000);
+    let (directory, room, daemon) = on_directory(&world);
+    upload(&world, &daemon.serve(&world), 1).await;
+    let disk = RealDisk::open(directory.path()).unwrap();
+    disk.open_update(&pack_path(world.packs[0].pack)).unwrap().write_at(offset, &[0xff; 4]).unwrap();
+
+    let restarted = start_in(&directory);
+    let depot = restarted.depot(SOURCE).unwrap();
+    let collector = Collector { depot: &depot, source: SOURCE, signers: std::slice::from_ref(&world.cluster.signer) };
+    assert_eq!(collector.packs().unwrap(), []);
+    delete(collector);
+    let left: Vec<_> = room.backend().list_packs().unwrap().items.iter().map(|it| it.pack).collect();
+    assert_eq!((left, room.sequences(SOURCE).unwrap()), (vec![EARLIER_PACK], vec![]));
+}
+
+/// Offsets in a pack's header: its magic number, and the id of its source.
+const HEADER_OFFSETS: [u64; 2] = [0, 40];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_removal_of_a_copy_deletes_a_pack_whose_header_is_corrupt() {
+    for offset in HEADER_OFFSETS {
+        delete_with_corrupt_header(offset, |collector| {
+            collector.remove_all(CopyRole::Surplus, &mut || true).unwrap();
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_deletes_a_pack_whose_header_is_corrupt() {
+    let (collected, mut order) = (Sequences::range(1, 1), ExtendedOrder::default());
+    order.basic.tombstones.collected = collected.clone();
+    for offset in HEADER_OFFSETS {
+        delete_with_corrupt_header(offset, |collector| {
+            // The first pass finds the pack, and the second deletes it.
+            for _ in 0..2 {
+                let garbage = collector.survey(&collector.packs().unwrap(), &collected, 1).unwrap();
+                collector.sweep_files(&garbage.collected, &collected, &order, &mut || true).unwrap();
+            }
+        })
+        .await;
+    }
+}
+
+#[test]
+fn a_source_cannot_claim_the_pack_of_another() {
+    let world = World::new(1, 1_000);
+    let (_directory, _room, daemon) = on_directory(&world);
+    let depot = daemon.repositories.of(SOURCE, Domain::id(), CipherSuite::Blake3).unwrap();
+    depot.view().unwrap().claim(&[EARLIER_PACK].into()).unwrap();
+    assert_eq!(depot.backend().list_packs().unwrap().items, []);
 }
