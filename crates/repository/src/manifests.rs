@@ -295,6 +295,18 @@ impl Manifests {
         self.loader.known_findings()
     }
 
+    /// The sequence numbers of a source's manifests that are known to be corrupt or missing, and are not forgotten.
+    #[doc(hidden)]
+    pub fn unreadable(&self, source: SourceId) -> Vec<u64> {
+        let sequence = |finding| match finding {
+            Finding::BadManifest { source: of, sequence, .. } | Finding::MissingManifest { source: of, sequence } => {
+                (of == source && self.hidden(source).is_none_or(|it| !it.contains(sequence))).then_some(sequence)
+            }
+            _ => None,
+        };
+        self.known_findings().into_iter().filter_map(sequence).collect()
+    }
+
     /// A source's name, or its id if the coordinator does not know it.
     pub fn name(&self, source: SourceId) -> String {
         self.names.get(&source).cloned().unwrap_or_else(|| source.to_string())

@@ -64,6 +64,22 @@ fn a_room_writes_small_manifests_and_leaves_a_corrupt_base_behind() {
 }
 
 #[test]
+fn a_room_warns_if_a_selector_passes_over_a_corrupt_manifest() {
+    let place = place_with_tables();
+    let run = |line: &str| place.run(&line.split(' ').collect::<Vec<_>>());
+    run("init").done();
+    place.run(&["source", "add", "cmdb", &place.url("cmdb.db")]).done();
+    for _ in 0..3 {
+        run("backup cmdb --full").done();
+    }
+    let warnings = || run("export cmdb@latest~1 --format jsonl").done().err;
+    assert!(!warnings().contains("manifest"));
+    corrupt(&manifests(&place.room().join("depot"))[1]);
+    let warned = warnings();
+    assert!(warned.contains("manifest 2 of cmdb is corrupt or missing"), "{warned}");
+}
+
+#[test]
 fn slow_a_cluster_writes_small_manifests_and_leaves_a_corrupt_base_behind() {
     let place = Arc::new(place_with_tables());
     let mut site = Site::new(Arc::clone(&place), Daemons::found(Arc::clone(&place), "m0"));

@@ -85,6 +85,69 @@ fn a_point_is_read_from_the_other_depot_if_its_base_is_corrupt() {
 }
 
 #[test]
+fn slow_earlier_states_are_read_while_the_only_depot_with_the_newest_snapshot_is_down() {
+    let name = "earlier_states_are_read_while_the_only_depot_with_the_newest_snapshot_is_down";
+    for database in Database::postgres(name, SCRIPT) {
+        let mut it = Continuous::cluster(database);
+        it.database.commit("INSERT INTO device VALUES (1)");
+        let early = it.sync();
+        it.database.commit("INSERT INTO device VALUES (2)");
+        it.sync();
+        let site = it.site.as_mut().unwrap();
+        site.kill("d2");
+        it.database.commit("INSERT INTO device VALUES (3)");
+        site.run_until_committed("cmdb", site.snapshots("cmdb").len() + 1);
+        site.kill("a1");
+        site.kill("d1");
+        site.start("d2");
+        let newest = site.snapshots("cmdb").pop().unwrap()["snapshot"].as_str().unwrap().to_owned();
+        wait_for(&it.place, "a read of the other depot", || {
+            it.run("export cmdb@latest --format jsonl").code == Some(0)
+        });
+
+        for (target, time, ids) in [("early", early.as_str(), "1"), ("late", "latest", "1\n2")] {
+            let restored = it.run(&format!("restore cmdb --at {time} --to {}", it.database.url(target))).done();
+            assert!(restored.err.contains(&format!("{newest} of cmdb is not in any reachable")), "{}", restored.err);
+            assert_eq!(it.database.query(target, "SELECT id FROM device ORDER BY id").trim(), ids);
+        }
+        let refused = it.run(&format!("export {newest} --format jsonl")).ended_with(1);
+        assert!(refused.err.contains("SR0025"), "{}", refused.err);
+    }
+}
+
+#[test]
+fn slow_a_corrupt_manifest_makes_no_selector_pass_over_its_snapshot() {
+    for database in Database::postgres("a_corrupt_manifest_makes_no_selector_pass_over_its_snapshot", SCRIPT) {
+        let it = Continuous::cluster(database);
+        it.database.commit("INSERT INTO device VALUES (1)");
+        it.run("backup cmdb").done();
+        let second = it.database.commit("INSERT INTO device VALUES (2)");
+        it.sync();
+        it.run("backup cmdb --full").done();
+        let mut switches = 0;
+        // Either depot may be the one that is read first.
+        for (depot, selector) in ["d1", "d2"].into_iter().flat_map(|depot| {
+            ["cmdb@latest~1".to_owned(), format!("cmdb --before {second}")].map(|selector| (depot, selector))
+        }) {
+            let mut manifests = files_below(&it.site.as_ref().unwrap().depot_of(depot, "cmdb").join("manifests"));
+            manifests.sort();
+            let (file, target) = (&manifests[manifests.len() - 2], format!("{depot}_{}", selector.len()));
+            let intact = std::fs::read(file).unwrap();
+            std::fs::write(file, intact.iter().map(|byte| !byte).collect::<Vec<_>>()).unwrap();
+            let restored = it.run(&format!("restore {selector} --to {}", it.database.url(&target))).done();
+            switches += usize::from(restored.err.contains("another one is read instead"));
+            assert_eq!(it.database.query(&target, "SELECT id FROM device").trim(), "1", "{selector}");
+            it.run("verify --read-data");
+            wait_for(&it.place, "the repair", || std::fs::read(file).is_ok_and(|now| now == intact));
+            wait_for(&it.place, "the check of the repair", || {
+                !it.run("snapshots cmdb --json").out.contains("damaged_places")
+            });
+        }
+        assert_eq!(switches, 2);
+    }
+}
+
+#[test]
 fn slow_an_absorbed_interval_outlives_its_segments_and_erasure_leaves_none() {
     for database in Database::postgres("an_absorbed_interval_outlives_its_segments_and_erasure_leaves_none", SCRIPT) {
         let mut it = Continuous::up(database);

@@ -20,10 +20,11 @@ use crate::Client;
 use crate::installation::connection::renewed_transport;
 use crate::installation::coordinator::Coordinator;
 use crate::installation::coordinator::relay::POLL_INTERVAL;
+use crate::installation::coordinator::rows::is_in;
 use crate::installation::depots::{CatalogSource, Depots, Located, StoredCopy};
 use crate::installation::stored_policy::read_source;
 use crate::read::reader::catalog::odd;
-use crate::read::reader::{SnapshotReader, catalog};
+use crate::read::reader::{SnapshotReader, catalog, depot_choice};
 
 /// Connections to the depots of a cluster, and the key for their contents.
 struct DepotNetwork {
@@ -94,8 +95,10 @@ impl Depots for RemoteDepots {
             let (mut source, wanted) = catalog::find(&mut coordinator, selector)?;
             source.declare_reader(client, &mut coordinator)?;
             let mut holders = catalog::holders(&mut coordinator, std::slice::from_ref(&wanted))?;
-            if holders.is_empty() {
-                holders = catalog::holders(&mut coordinator, &source.snapshots)?;
+            depot_choice::sort(&mut holders, &wanted, &source.snapshots);
+            if holders.is_empty() || depot_choice::needs_earlier_snapshots(selector, &wanted) {
+                let all = catalog::holders(&mut coordinator, &source.snapshots)?;
+                holders.extend(all.into_iter().filter(|depot| !is_in(&wanted, &depot.name)));
             }
             Ok(network.located(source, wanted.snapshot, &holders))
         };

@@ -5,6 +5,7 @@
 
 pub(crate) mod agent_cache;
 pub mod catalog;
+pub(crate) mod depot_choice;
 mod fallback;
 pub mod journal;
 mod point;
@@ -62,7 +63,26 @@ impl SnapshotReader {
             return Self::of_host(&open_folder(folder, client)?, selector, client);
         }
         client.installation().depots.require_key(client)?;
-        Self::of_copies(client, locate(client, selector)?)
+        let located = locate(client, selector)?;
+        let source = located.source;
+        let reader = Self::of_copies(client, located)?.with_readable_history(client, source, selector);
+        reader.warn_of_missing_history(client, source);
+        Ok(reader)
+    }
+
+    /// Selectors, searches and the journal see only one depot's snapshots, and a new depot gets the newest one first.
+    fn warn_of_missing_history(&self, client: &Client, source: SourceId) {
+        let Origin::Depot(copy, _) = &self.origin else { return };
+        let (depot, name) = (copy.depot_name(), self.manifests().name(source));
+        let count = depot_choice::missing_history(self.listed.values(), depot, &self.manifests().sequences(source));
+        if count > 0 {
+            client.warn(format!(
+                "depot {depot} is read, and has not yet copied {} of {name}, so this command does not see them or \
+                 their journal. To read one, give only its id from `strongroom snapshots {}`",
+                text::plural(count as u64, "earlier snapshot", "earlier snapshots"),
+                text::quoted(&name)
+            ));
+        }
     }
 
     pub(crate) const fn of_rescue(repository: OpenRepository) -> Self {
