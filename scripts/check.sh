@@ -227,7 +227,7 @@ part_walk() {
     finish_installing
     run_step "release build" cargo build --release --locked || return
     check "walks that found faults" walk release "${SLOW_WALKS[@]}"
-    check "long walks" walk release --seeds 1-92 --steps 60 --jobs $(($(nproc) * 4))
+    check "long walks" walk release --seeds 1-92 --steps 60 --jobs $(($(nproc) * 3))
 }
 
 # Builds a release's program without its optimisation settings, which would take much longer.
