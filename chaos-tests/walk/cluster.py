@@ -191,9 +191,11 @@ class Cluster:
         host.process.send_signal(how)
         host.process.send_signal(signal.SIGCONT)
         try:
-            host.process.wait(COMMAND_TIMEOUT)
+            code = host.process.wait(COMMAND_TIMEOUT)
         except subprocess.TimeoutExpired:
             raise ViolationError("hang", f"`up` in {host.name} ignores {how.name}") from None
+        if code in (PANIC, -signal.SIGABRT):
+            raise ViolationError("panic", f"`up` in {host.name} has crashed after {how.name}")
         host.process, host.is_frozen = None, False
 
     def freeze(self, host: Host) -> None:

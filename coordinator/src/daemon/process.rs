@@ -1,11 +1,12 @@
 //! The daemon process: its runtime, its signals and the output of its commands.
 //!
-//! A panic on any thread aborts the process, and the next process reopens the member from disk. Two kinds of panic are
+//! A panic on any thread aborts the process, and the next process reopens the member from disk. Three kinds of panic are
 //! caught instead:
 //!
 //! - redb, the database that stores the member's state, panics if its file is corrupt. That is not a bug, so the caller
 //!   receives an error.
 //! - A web console in the same process catches the panics of its own threads, which access the member only as clients.
+//! - When the process stops, Tokio ends a thread that is waiting for one of its timers with a panic.
 
 use std::path::Path;
 
@@ -22,6 +23,9 @@ use super::join::{Joining, join};
 use super::{DaemonError, Machine, ceremony, home, run};
 use crate::server::capacity::raise_descriptors;
 use crate::store;
+
+/// The end of Tokio's panic message for a timer whose runtime has stopped.
+const RUNTIME_STOPPED: &str = "is being shutdown.";
 
 /// The result of a command, for display.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,6 +71,9 @@ pub fn prepare() {
 pub fn abort_on_panic() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
+        if panic.payload_as_str().is_some_and(|message| message.ends_with(RUNTIME_STOPPED)) {
+            return;
+        }
         if store::judge_panic() != store::Panic::Defect {
             tracing::error!(%panic, "the state's database is damaged");
             return;
@@ -183,6 +190,9 @@ fn issuer(verb: &Issuer, machine: &Machine) -> Result<Done, DaemonError> {
 mod tests {
     use std::process::Command;
     use std::thread;
+    use std::time::Duration;
+
+    use strongroom_platform::clock::pause;
 
     /// The environment variable that names the thread that should panic. The panic hook is process-wide, so the test
     /// reruns itself in a child process with this variable set.
@@ -203,5 +213,19 @@ mod tests {
             child.output().unwrap().status.code()
         };
         assert_eq!([strongroom_host::console::WORKER_NAME, "member"].map(exit_code), [Some(0), None]);
+    }
+
+    #[test]
+    fn a_thread_that_waits_for_a_timer_does_not_abort_a_stopping_process() {
+        if std::env::var_os(THREAD).is_some() {
+            super::abort_on_panic();
+            let stopped = super::runtime().unwrap().handle().clone();
+            let wait = move || stopped.block_on(async { pause(Duration::from_hours(1)).await });
+            assert!(thread::spawn(wait).join().is_err());
+            return;
+        }
+        let (directory, mut child) = (tempfile::tempdir().unwrap(), Command::new(std::env::current_exe().unwrap()));
+        child.arg("does_not_abort_a_stopping_process").env(THREAD, "depot").current_dir(directory.path());
+        assert_eq!(child.output().unwrap().status.code(), Some(0));
     }
 }
