@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from random import Random
@@ -17,6 +18,8 @@ from .world import World
 OUTAGE_SECONDS = 90
 NO_SUCH_POINT = "SR0127"
 DATA_SUFFIXES = (".pack", ".segment", ".manifest", ".tree")
+# Whether a restore may fail. Retention can withdraw a promise between the question and the restore.
+Excuse = Callable[[Result], bool]
 
 
 def check_all(world: World, dice: Random) -> None:
@@ -90,7 +93,7 @@ def note_promises(world: World, journals: dict[str, Any]) -> None:
         model.set_point = max(common, model.set_point or 0)
 
 
-def restore(world: World, line: str, sources: tuple[str, ...], may_lack_point: bool = False) -> Result:
+def restore(world: World, line: str, sources: tuple[str, ...], excuse: Excuse | None = None) -> Result:
     results: list[Result] = []
 
     def is_restored() -> bool:
@@ -98,7 +101,7 @@ def restore(world: World, line: str, sources: tuple[str, ...], may_lack_point: b
             # Only after a failure does the restore create the database.
             (world.scratch.drop if results else world.scratch.empty)(f"restored_{source}")
         results.append(world.cluster.attempt(f"restore {line} {world.key} --loaders 1 --yes", is_check=True))
-        if may_lack_point and NO_SUCH_POINT in results[-1].err:
+        if results[-1].code != 0 and excuse is not None and excuse(results[-1]):
             return True
         # After a step of the clock, even a depot that is running is out of reach until it has renewed its certificate.
         # One that was put back may need a person for that.
@@ -129,9 +132,13 @@ def require_state(world: World, source: str, database: str, period: tuple[float,
         raise ViolationError("erasure", f"{what} gave an erased name")
 
 
-def check_restore(world: World, source: str, selector: str, period: tuple[float, float]) -> None:
-    result = restore(world, f"{selector} --to {target(source)}", (source,))
-    require_state(world, source, f"restored_{source}", period, f"`{result.line}`")
+def check_restore(
+    world: World, source: str, selector: str, period: tuple[float, float], excuse: Excuse | None = None
+) -> bool:
+    result = restore(world, f"{selector} --to {target(source)}", (source,), excuse)
+    if result.code == 0:
+        require_state(world, source, f"restored_{source}", period, f"`{result.line}`")
+    return result.code == 0
 
 
 def check_one_promise(world: World, journals: dict[str, Any], dice: Random) -> None:
@@ -157,11 +164,16 @@ def check_earlier_point(world: World, source: str, journal: Any, dice: Random) -
     if not times:
         return False
     time = Random(dice.random()).choice(times)
-    line = f"{source} --at {format_time(time)} --to {target(source)}"
-    result = restore(world, line, (source,), may_lack_point=journal["has_more_gaps"])
-    if result.code == 0:
-        require_state(world, source, f"restored_{source}", (time, time), f"`{result.line}`")
-    return result.code == 0
+
+    def has_expired() -> bool:
+        current = next(it["journal"] for it in ask_status(world)["sources"] if it["name"] == source)
+        first = current and current["recoverable_from"]
+        return bool(first) and time < min(parse_time(first), world.clock.now() - WINDOW_DAYS * DAY)
+
+    def lacks_point(result: Result) -> bool:
+        return NO_SUCH_POINT in result.err and (journal["has_more_gaps"] or has_expired())
+
+    return check_restore(world, source, f"{source} --at {format_time(time)}", (time, time), lacks_point)
 
 
 def list_snapshots(world: World, source: str) -> list[Any]:
@@ -180,7 +192,12 @@ def check_snapshot(world: World, source: str, dice: Random) -> None:
         snapshot = Random(dice.random()).choice(protected)
         # Its view opens once the other member of the set is ready.
         started = parse_time(snapshot["started"])
-        check_restore(world, source, snapshot["snapshot"], (started, started + 15))
+
+        def has_expired(_: Result) -> bool:
+            is_old = started < world.clock.now() - WINDOW_DAYS * DAY
+            return is_old and all(it["snapshot"] != snapshot["snapshot"] for it in list_snapshots(world, source))
+
+        check_restore(world, source, snapshot["snapshot"], (started, started + 15), has_expired)
 
 
 # ---- restrictions hold ----
