@@ -303,10 +303,7 @@ impl Pass {
         if let Some(depot) = &depot {
             Collector { depot, source, signers: &[] }.accept(order)?;
             let lost = depot.tombstones(source)?.collected.without(&order.tombstones.collected);
-            let is_wanted = !lost.without(&order.tombstones.forgotten).is_empty();
-            self.with_progress(|progress| {
-                progress.retained_again = if is_wanted { lost } else { Sequences::default() }
-            });
+            self.with_progress(|progress| progress.retained_again = lost);
         }
         Ok(depot)
     }

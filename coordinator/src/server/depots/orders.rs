@@ -64,11 +64,12 @@ impl DepotService {
         self.registered(peer).await?;
         let (now, conditions) = (now(&self.engine, None).await?, conditions(self.liveness.as_ref()));
         let ReleaseCopiesRequest { first, last, .. } = request;
+        let command = ReleaseCopies { depot, source, first, last };
         let may_release = look(&self.engine, move |rows| {
             Ok(Ok(if residency::may_remove(rows, source, depot, &conditions)? {
                 // Check before proposing `ReleaseCopies`. The depot repeats its request until other depots hold all
                 // required copies, and those retries must not fill the Raft log with rejected commands.
-                last.saturating_sub(first) < RELEASED_MAX && is_replaced(rows, source, first, last)?
+                last.saturating_sub(first) < RELEASED_MAX && is_releasable(rows, &command)?
             } else {
                 rows.get::<Tracked>(&source)?.is_some()
                     && retention::order(rows, source, depot, now, &conditions)?.role == Role::Surplus
@@ -77,7 +78,6 @@ impl DepotService {
         if !may_release.await? {
             return Err(rejected(Refusal::CopyNeeded.code(), &Refusal::CopyNeeded.to_string()));
         }
-        let command = ReleaseCopies { depot, source, first, last };
         Ok(done(ask(&self.engine, sessionless(command.into(), peer)?).await?))
     }
 
@@ -94,4 +94,14 @@ impl DepotService {
         })
         .await
     }
+}
+
+/// Whether each snapshot of a release has its required copies in compliant depots, or needs none.
+fn is_releasable(rows: &Rows, release: &ReleaseCopies) -> Result<bool, Unreadable> {
+    for sequence in release.first..=release.last {
+        if !release.is_expendable(rows, sequence)? && !is_replaced(rows, release.source, sequence, sequence)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }

@@ -8,11 +8,13 @@ use strongroom_core::time::WallTime;
 use strongroom_retention::Sequences;
 use strongroom_retention::change::Change;
 use strongroom_retention::holds::{HoldReason, REASON_BYTES_MAX, Scope};
+use strongroom_retention::integrity::DamageReport;
 use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport};
 
 use super::world::{
     World, commit, pack_id, packs, plan, policy_document, receipt, regain, run_id, snapshot_id, source_id,
 };
+use crate::state::catalog::damage::ReportDamage;
 use crate::state::catalog::packs::PackDifference;
 use crate::state::catalog::receipts::{Receipts, RegisterReceipt};
 use crate::state::catalog::retention::pruning::SkipCollected;
@@ -180,6 +182,24 @@ fn a_copy_is_released_only_while_the_others_meet_the_policy() {
     assert_eq!(copies(&world), 2);
     world.done(receipt(1, 1, 4, &[1]));
     assert_eq!(copies(&world), 3, "the same receipt counts again");
+}
+
+#[test]
+fn a_snapshot_in_the_trash_blocks_a_release_only_if_the_depot_has_it_intact() {
+    let (mut world, source, depot) = (active(), source_id(1), DepotId([1; 16]));
+    (1..=5).for_each(|number| run(&mut world, number));
+    confirm(&mut world, 1, &[CONFIRMS_MANIFESTS, 1, 2, 4, 5]);
+    let report = DamageReport { damaged: [2, 4].into_iter().collect(), ..DamageReport::default() };
+    world.done(ReportDamage { depot, source, report });
+    world.done(forget(1, 3));
+    let release = |sequence| ReleaseCopies { depot, source, first: sequence, last: sequence };
+    assert_eq!(world.refused(release(2)), Refusal::CopyNeeded, "older members would refuse it");
+
+    world.done(EnableFeatures { level: FeatureLevel::CONTROLS });
+    assert_eq!(world.refused(release(4)), Refusal::CopyNeeded, "it is damaged, but retained");
+    world.done(release(3));
+    world.done(release(2));
+    assert_eq!(world.refused(release(1)), Refusal::CopyNeeded, "it can still be brought back");
 }
 
 fn listed(world: &World) -> Vec<u64> {

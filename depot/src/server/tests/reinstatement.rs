@@ -101,13 +101,11 @@ async fn an_increment_stays_collected_if_no_depot_has_its_base() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_forgotten_base_is_copied_only_for_a_retained_increment() {
+async fn snapshots_in_the_trash_are_copied_again_too() {
     let it = Recovered::with_tombstones().await;
     it.delete_first_chain(&it.own);
-    let forgetting = |last| Tombstones { forgotten: Sequences::range(1, last), collected: Sequences::default() };
     assert_eq!(it.maintain(3, first_chain()).await, 0);
-    assert_eq!(it.maintain(3, forgetting(2)).await, 0);
-    assert_eq!(it.maintain(3, forgetting(1)).await, 2);
+    assert_eq!(it.maintain(3, Tombstones { collected: Sequences::default(), ..first_chain() }).await, 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

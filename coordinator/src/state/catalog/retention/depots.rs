@@ -1,6 +1,7 @@
 //! The commands with which a depot reports its deletions, and releases copies that the policy does not need.
 
 use serde::{Deserialize, Serialize};
+use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
 use strongroom_retention::order::Report;
@@ -9,14 +10,16 @@ use super::{Forgotten, Reports, Tracked, holds, snapshot_at};
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
 use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
+use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::catalog::copies::{CopyCheck, PACK_COPIES_MAX, PackCopies};
-use crate::state::catalog::damage::damaged_in;
+use crate::state::catalog::damage::{damaged_in, has_confirmed};
 use crate::state::catalog::holdings;
 use crate::state::catalog::packs::PACKS_PER_COMMIT_MAX;
 use crate::state::catalog::receipts::remove_copy;
 use crate::state::catalog::snapshots::SnapshotPacks;
 use crate::state::registry::depots::Depots;
 use crate::state::registry::residency;
+use crate::state::registry::settings::Features;
 use crate::state::registry::sources::Sources;
 
 /// The maximum number of snapshots in one `ReleaseCopies` command.
@@ -106,7 +109,9 @@ impl Effect for ReleaseCopies {
             // all packs that the snapshot needs.
             let manifest = manifest_entry(self.source, sequence).0;
             require(
-                collected.contains(sequence) || self.others_suffice(cx, &mut check, sequence)?,
+                collected.contains(sequence)
+                    || self.is_expendable(&cx.change, sequence)?
+                    || self.others_suffice(cx, &mut check, sequence)?,
                 Refusal::CopyNeeded,
             )?;
             let added = cx.change.get::<SnapshotPacks>(&snapshot)?.unwrap_or_default().added;
@@ -122,6 +127,15 @@ impl Effect for ReleaseCopies {
 }
 
 impl ReleaseCopies {
+    /// Whether a snapshot is forgotten, and this depot has no intact copy of it. Keeping the depot's other files would
+    /// not protect it, and its required copies may never exist.
+    pub(crate) fn is_expendable(&self, rows: &impl Lookup, sequence: u64) -> Result<bool, Unreadable> {
+        let Self { source, depot, .. } = *self;
+        Ok(rows.row::<Features>(&())?.unwrap_or_default() >= FeatureLevel::CONTROLS
+            && rows.row::<Forgotten>(&source)?.unwrap_or_default().tombstones().forgotten.contains(sequence)
+            && (!has_confirmed(rows, source, depot, sequence)? || damaged_in(rows, source, sequence)?.contains(&depot)))
+    }
+
     fn others_suffice(&self, cx: &Context<'_>, check: &mut CopyCheck, sequence: u64) -> Result<bool, Fault> {
         let (entry, damaged) =
             (manifest_entry(self.source, sequence).0, damaged_in(&cx.change, self.source, sequence)?);
