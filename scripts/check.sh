@@ -462,13 +462,17 @@ lacks_tests_since() {
 lock_file() {
     cargo metadata --locked --format-version 1 >/dev/null || return 1
     # bindgen accepts two major versions of syn, but compiles only with that of prettyplease. Only the FIPS build uses it.
-    [[ $(locked_syn bindgen) == "$(locked_syn prettyplease)" ]] && return
+    local prettyplease
+    prettyplease=$(locked_dependency prettyplease bindgen)
+    # shellcheck disable=SC2086 # a name, and a version if there are several
+    [[ $(locked_dependency syn bindgen) == "$(locked_dependency syn $prettyplease)" ]] && return
     echo "In Cargo.lock, bindgen must depend on the same version of syn as prettyplease." >&2
     return 1
 }
 
-locked_syn() {
-    sed -n "/^name = \"$1\"/,/^\$/p" Cargo.lock | grep '^ "syn'
+# locked_dependency DEPENDENCY PACKAGE [VERSION]
+locked_dependency() {
+    awk -v RS= -v start="name = \"$2\"\nversion = \"${3-}" 'index($0, start)' Cargo.lock | sed -n "s/^ \"\($1[ 0-9.]*\)\",/\1/p"
 }
 
 # Builds the tests and the programs once, and waits for what they need to run.

@@ -339,7 +339,7 @@ impl SourceClient {
     pub async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError> {
         let upload = UploadId(random_array(self.entropy.as_ref())?);
         let (id, source) = (upload.0.to_vec(), self.source.0.to_vec());
-        let run = run.map(|run| run.0.to_vec()).unwrap_or_default();
+        let run = run.map_or_default(|run| run.0.to_vec());
         let opened = self.change(|mut client, session| {
             let asked = OpenUploadRequest { session, upload: id.clone(), source: source.clone(), run: run.clone() };
             async move { Ok(outcome(client.open_upload(asked).await?.into_inner())) }

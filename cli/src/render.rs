@@ -154,7 +154,7 @@ impl Output {
     /// A line for people about what the command works on. It goes to stderr before the first output, so that results and
     /// early errors stay as they are. On a terminal a question may come first, so there it is written at once.
     pub(crate) fn context(&self, sentence: String) {
-        *self.context.lock().unwrap_or_else(PoisonError::into_inner) = Some(sentence).filter(|_| !self.is_quiet());
+        *self.context.lock().unwrap_or_else(PoisonError::into_inner) = (!self.is_quiet()).then_some(sentence);
         if std::io::stdin().is_terminal() {
             self.write_context();
         }

@@ -63,7 +63,9 @@ fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, Failure> {
     let certificates = CertificateDer::pem_file_iter(chain).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let certificates = certificates.map_err(|error| unusable(chain, error.to_string()))?;
     let private = PrivateKeyDer::from_pem_file(key).map_err(|error| unusable(key, error.to_string()))?;
-    let config = rustls::ServerConfig::builder().with_no_client_auth().with_single_cert(certificates, private);
+    let config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
+        .with_safe_default_protocol_versions()
+        .and_then(|builder| builder.with_no_client_auth().with_single_cert(certificates, private));
     Ok(TlsAcceptor::from(Arc::new(config.map_err(|error| unusable(chain, error.to_string()))?)))
 }
 

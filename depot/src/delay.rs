@@ -141,7 +141,7 @@ impl DeletionDelay {
 
     /// Selects the outdated state backups to keep: one for each day of the delay. `outdated` has the oldest first.
     pub(crate) fn state_backups_to_keep(&self, outdated: &[String]) -> BTreeSet<String> {
-        let known = self.ledgers().get(&CLUSTER).map(|it| it.ordered(Scope::StateBackups)).unwrap_or_default();
+        let known = self.ledgers().get(&CLUSTER).map_or_default(|it| it.ordered(Scope::StateBackups));
         let is_recent = known.values().any(|since_ms| self.counted_ms().saturating_sub(*since_ms) < DAY_MS);
         let kept = outdated.iter().filter(|it| known.contains_key(*it)).chain(outdated.last().filter(|_| !is_recent));
         let kept: BTreeMap<String, u64> = kept.map(|name| (name.clone(), 0)).collect();

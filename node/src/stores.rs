@@ -89,7 +89,7 @@ pub(crate) fn own_room(client: &Client) -> Option<PathBuf> {
 
 /// The names and locations of this host's stores that the coordinator does not know, because `up` has not started them.
 pub fn pending(client: &Client) -> Result<Vec<(String, String)>, Failure> {
-    let mut stores = own_room(client).map(|root| FurtherStore::all(&root)).unwrap_or_default();
+    let mut stores = own_room(client).map_or_default(|root| FurtherStore::all(&root));
     if !stores.is_empty() {
         let known = depots::depots(&mut Coordinator::look(client)?)?;
         stores.retain(|store| known.iter().all(|it| it.name != store.place.name));

@@ -240,7 +240,7 @@ impl JobContext {
         // A comparison omits the same data as the snapshot did, so the source's profile is needed only if it masks
         // data.
         let opened =
-            self.open_source(options.source, Some("none").filter(|_| !is_masking(&options.source.facts.profile)))?;
+            self.open_source(options.source, (!is_masking(&options.source.facts.profile)).then_some("none"))?;
         self.with_backup_job(options, &opened, |job| source_drift(job, newest))
     }
 
@@ -364,7 +364,7 @@ impl JobContext {
             clock: machine.clock.as_ref(),
             corrected: self.corrected.as_ref(),
             readers: options.readers.unwrap_or(settings.readers).max(1),
-            tags: &policy.map(|policy| policy.tags_with(options.tags)).unwrap_or_default(),
+            tags: &policy.map_or_default(|policy| policy.tags_with(options.tags)),
             new_chain: match policy {
                 _ if options.is_full => NewChain::Now,
                 policy => NewChain::AfterDays(policy.map_or(FULL_EVERY_DAYS_DEFAULT, BackupPolicy::chain_days)),

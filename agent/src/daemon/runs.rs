@@ -308,7 +308,7 @@ fn take(
             policy: Some(policy),
             profile: request.and_then(Job::profile),
             is_full: request.is_some_and(|job| job.request.is_full),
-            tags: request.map(|job| job.request.tags.as_slice()).unwrap_or_default(),
+            tags: request.map_or_default(|job| job.request.tags.as_slice()),
             readers: request.and_then(Job::readers),
             progress,
             set: barrier.map(|barrier| barrier as _),

@@ -361,8 +361,8 @@ impl<D: Dial, R: Runner> Follower<D, R> {
     /// Sends a heartbeat and the progress of the runs.
     fn send_heartbeat(&mut self, out: &mpsc::Sender<FromAgent>) {
         let clock = self.corrected.as_ref().and_then(CorrectedClock::ahead);
-        let problems = self.problems.as_ref().map(|it| it.current()).unwrap_or_default();
-        let journals = self.journals.as_ref().map(|reports| reports()).unwrap_or_default();
+        let problems = self.problems.as_ref().map_or_default(|it| it.current());
+        let journals = self.journals.as_ref().map_or_default(|reports| reports());
         out.try_send(wire::alive(
             clock.map(|(ahead_us, error_us)| HostClock { ahead_us, error_us }),
             problems,

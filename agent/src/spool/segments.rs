@@ -242,7 +242,7 @@ impl SegmentSpool {
     /// Runs `work` on the index of the source's segments. If the spool was closed and the index can't be rebuilt,
     /// returns `T::default()`, so that no segment appears confirmed.
     fn with<T: Default>(&self, work: impl FnOnce(&mut SpooledJournal) -> T) -> T {
-        self.spool.lock().journal(self.spool.disk.as_ref(), self.source).map(work).unwrap_or_default()
+        self.spool.lock().journal(self.spool.disk.as_ref(), self.source).map_or_default(work)
     }
 
     /// The source.

@@ -54,10 +54,10 @@ impl From<rustix::io::Errno> for ProgramError {
     }
 }
 
-/// Returns the path of the binary, which is in the parent of the `deps` directory that holds the test executable.
+/// Returns the path of the binary, which is in the parent of the `build` directory that holds the test executable.
 pub fn find() -> Result<PathBuf, ProgramError> {
     let own = std::env::current_exe()?;
-    let folder = own.ancestors().find(|folder| folder.file_name().is_some_and(|name| name == "deps"));
+    let folder = own.ancestors().find(|folder| folder.file_name().is_some_and(|name| name == "build"));
     let path = folder.and_then(Path::parent).or_else(|| own.parent()).unwrap_or(&own).join(NAME);
     if path.is_file() { Ok(path) } else { Err(ProgramError::Missing { path }) }
 }

@@ -34,6 +34,6 @@ fn rename_variable(option: Arg) -> Arg {
     let is_set = |name| std::env::var_os(name).is_some();
     let (used, other) =
         if is_set(released) && !is_set(documented) { (released, documented) } else { (documented, released) };
-    let help = option.get_long_help().or(option.get_help()).map(ToString::to_string).unwrap_or_default();
+    let help = option.get_long_help().or(option.get_help()).map_or_default(ToString::to_string);
     option.env(used).long_help(format!("{}. {other} also sets it", help.trim_end_matches('.')))
 }

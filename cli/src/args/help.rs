@@ -242,7 +242,7 @@ mod tests {
     /// The visible commands that need no subcommand: the words that select each, and the end of its help.
     fn leaves(command: &Command, prefix: &str) -> Vec<(String, String)> {
         let path = format!("{prefix}{}", command.get_name());
-        let own = (path.clone(), command.get_after_help().map(ToString::to_string).unwrap_or_default());
+        let own = (path.clone(), command.get_after_help().map_or_default(ToString::to_string));
         let own = (!command.has_subcommands() || command.is_subcommand_negates_reqs_set()).then_some(own);
         let visible = command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set());
         own.into_iter().chain(visible.flat_map(|subcommand| leaves(subcommand, &format!("{path} ")))).collect()

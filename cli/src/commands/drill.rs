@@ -79,7 +79,7 @@ fn print_plan(plan: &DrillPlan, app: &App) {
 
 fn print_report(report: &DrillReport, app: &App) {
     for source in &report.sources {
-        let place = source.sandbox.as_ref().map(|sandbox| format!(", in {sandbox}")).unwrap_or_default();
+        let place = source.sandbox.as_ref().map_or_default(|sandbox| format!(", in {sandbox}"));
         app.output.heading(&format!("{}{place}", source.source));
         let mut table = Table::new(&["check", "result", "details"]);
         for check in &source.checks {
@@ -139,7 +139,7 @@ fn ls(options: &DrillLs, app: &App) -> Result<(), Failure> {
                 &it.drill,
                 it.kind.word(),
                 &it.schedule,
-                &it.next_start.map(text::time).unwrap_or_default(),
+                &it.next_start.map_or_default(text::time),
             ]);
         }
         app.output.table(&table);
@@ -154,7 +154,7 @@ fn add(options: &DrillAdd, app: &App) -> Result<(), Failure> {
         options.at.as_deref().map_or_else(|| When::Every(options.every.as_deref().unwrap_or_default()), When::At);
     let change = schedule::add(&app, drill, when, options.drill.plan)?;
     let (it, verb) = (&change.scheduled, if change.done { "runs" } else { "would run" });
-    let first = it.next_start.map(text::time).unwrap_or_default();
+    let first = it.next_start.map_or_default(text::time);
     app.output.result(format!(
         "The drill {} of {} {verb} on this host {}, first at {first}.",
         it.drill, it.subject, it.schedule

@@ -27,7 +27,7 @@ pub(super) fn run(options: &Runs, app: &App) -> Result<Exit, Failure> {
             &or_dash(run.duration_ms.map(|ms| text::span(Duration::from_millis(ms)))),
             run.cause_text(),
             run.state_text(),
-            &run.snapshot.as_ref().map(text::short).unwrap_or_default(),
+            &run.snapshot.as_ref().map_or_default(text::short),
             run.code.as_deref().unwrap_or_default(),
             run.reason.as_deref().or(suspect).unwrap_or_default(),
         ]);

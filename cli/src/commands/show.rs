@@ -108,7 +108,7 @@ impl From<AbsorbedJournal> for Journal {
 
 impl Journal {
     fn text(&self) -> String {
-        let reason = self.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
+        let reason = self.reason.as_ref().map_or_default(|reason| format!(" ({reason})"));
         format!("{} since number {}; replay {}{reason}", text::size(self.bytes), self.base_sequence, self.check)
     }
 }
@@ -146,7 +146,7 @@ pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
         blobs: &body.blobs,
         findings: &body.findings,
         anomalies,
-        revert_commands: change.as_ref().map(|it| it.revert_commands.as_slice()).unwrap_or_default(),
+        revert_commands: change.as_ref().map_or_default(|it| it.revert_commands.as_slice()),
     };
     show(&app.output, &document, &body);
     if let Some(change) = &change {

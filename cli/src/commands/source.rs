@@ -63,7 +63,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let (Registration { source, jurisdiction }, grants) = plan.apply(&app)?;
-    let place = jurisdiction.map(|name| format!(", in jurisdiction {name}")).unwrap_or_default();
+    let place = jurisdiction.map_or_default(|name| format!(", in jurisdiction {name}"));
     output.say(format!("Registered {url} as {name}{place}."));
     output.say(format!("  Backup policy: {policy}."));
     if let Some(drill) = &plan.drill {
@@ -167,8 +167,7 @@ pub(super) fn ls(options: &SourceLs, app: &App) -> Result<Exit, Failure> {
         let url = it.url.as_deref().unwrap_or(if it.broken.is_some() { "(broken)" } else { "(with its agent)" });
         let owner = it.owner.as_deref().unwrap_or_default();
         let Some(known) = &it.registered else { continue };
-        let (profile, added) =
-            (it.profile.as_deref().unwrap_or_default(), it.added.map(text::time).unwrap_or_default());
+        let (profile, added) = (it.profile.as_deref().unwrap_or_default(), it.added.map_or_default(text::time));
         table.row([
             it.source.as_str(),
             &known.engine,
@@ -231,7 +230,7 @@ pub(super) fn readopt(options: &SourceReadopt, app: &App) -> Result<Exit, Failur
     let approve = |plan: &ReadoptReport| {
         let (sequence, fault) = (plan.sequence, plan.problem.as_deref().unwrap_or_default());
         let host = text::shown(plan.host.as_deref().unwrap_or_default());
-        let finished = plan.finished.map(text::time).unwrap_or_default();
+        let finished = plan.finished.map_or_default(text::time);
         output.say(format!(
             "Continue from snapshot {sequence} of {name}, taken on {host} and finished at {finished}: {fault}."
         ));

@@ -82,13 +82,12 @@ fn cells(it: &TimelineChange) -> [String; HEADINGS.len()] {
         fields.iter().take(FIELDS_SHOWN).cloned().chain(more).collect::<Vec<_>>().join(", "),
         it.change_id.clone().unwrap_or_default(),
         if it.concurrent { "concurrent".to_owned() } else { String::new() },
-        it.last_seen_in.map(text::short).unwrap_or_default(),
+        it.last_seen_in.map_or_default(text::short),
     ]
 }
 
 fn describe(source: &TimelineSource) -> String {
-    let restored =
-        source.restored.map(|id| format!(", compared with the restored {}", text::short(id))).unwrap_or_default();
+    let restored = source.restored.map_or_default(|id| format!(", compared with the restored {}", text::short(id)));
     let clock = source.clock_ahead_ms.map(|ahead| {
         if ahead.abs() < 1.0 {
             return "; its clock was right".to_owned();

@@ -68,7 +68,7 @@ fn table<'a>(arguments: impl Iterator<Item = &'a Arg>) -> Option<String> {
 }
 
 fn description(argument: &Arg) -> String {
-    let help = argument.get_long_help().or_else(|| argument.get_help()).map(ToString::to_string).unwrap_or_default();
+    let help = argument.get_long_help().or_else(|| argument.get_help()).map_or_default(ToString::to_string);
     let mut sentences = vec![help.trim_end_matches('.').to_owned()];
     if argument.get_action().takes_values() {
         let choices = argument.get_possible_values();

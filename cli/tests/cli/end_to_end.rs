@@ -55,7 +55,7 @@ fn a_backup_is_listed_searched_compared_and_restored() {
     let records = difference["records"].as_array().unwrap();
     let one = records.iter().find(|record| record["change"] == "changed").unwrap();
     assert_ne!(one["before"], one["after"]);
-    assert!(place.json(&["diff", "latest", &snapshots[1]])["equal"] == true);
+    assert_eq!(place.json(&["diff", "latest", &snapshots[1]])["equal"], true);
     assert_eq!(counts(&place.json(&["diff", &snapshots[0], "latest", "--class", "history"])).len(), 1);
 
     let name = format!("{}:{}", one["class"].as_str().unwrap(), one["key"].as_str().unwrap());

@@ -149,7 +149,7 @@ impl Place {
 
     /// The same, on a host.
     pub(crate) fn command_at(&self, host: &str, arguments: &[&str]) -> Command {
-        let wrapper = self.network.as_ref().map(|network| network.on(host)).unwrap_or_default();
+        let wrapper = self.network.as_ref().map_or_default(|network| network.on(host));
         self.command_under(&wrapper.iter().map(String::as_str).collect::<Vec<_>>(), arguments)
     }
 

@@ -86,7 +86,7 @@ impl Connector for AtlasConnector {
     fn warnings(&self, url: &str) -> Vec<String> {
         match archive_path(url) {
             Some(path) => Vec::from_iter((!path.exists()).then(|| missing_file(path))),
-            None => Endpoint::parse(url).map(|endpoint| endpoint.http.warnings()).unwrap_or_default(),
+            None => Endpoint::parse(url).map_or_default(|endpoint| endpoint.http.warnings()),
         }
     }
 

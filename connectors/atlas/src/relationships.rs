@@ -123,7 +123,7 @@ fn update_settings(
         return accepted(response);
     }
     let stored = propagation::settings(&response.json()?, default);
-    Ok(if is_equal(settings, stored.as_deref().map(JsonText::new).unwrap_or_default()) {
+    Ok(if is_equal(settings, stored.as_deref().map_or_default(JsonText::new)) {
         Ok(())
     } else {
         Err("Atlas did not apply the propagation settings. It blocks a classification only if that reaches the \

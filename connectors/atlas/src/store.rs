@@ -268,7 +268,7 @@ impl AtlasStore {
         let active = Entity::new(&active);
         let dependents =
             self.predictor(self.in_other_class.iter().map(String::as_str).collect()).dependents(&active)?;
-        let obstacle = dependents.first().map(|it| format!(", but not while {}", it.reason)).unwrap_or_default();
+        let obstacle = dependents.first().map_or_default(|it| format!(", but not while {}", it.reason));
         self.report(Finding::warning(active.name(), format!("will be deleted, as it is in the snapshot{obstacle}")));
         Ok(())
     }

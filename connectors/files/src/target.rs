@@ -98,7 +98,7 @@ impl Target for FilesTarget {
         }
         let owners = plan.blobs.iter().find(|blob| blob.role == "owners");
         let owners: Option<Owners> = owners.and_then(|blob| serde_json::from_slice(&blob.content).ok());
-        let differ = owners.map(|owners| owners.differences()).unwrap_or_default();
+        let differ = owners.map_or_default(|owners| owners.differences());
         findings.extend(differ.into_iter().map(|message| Finding {
             severity: Severity::Warning,
             subject: shown(&path),

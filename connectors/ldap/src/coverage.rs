@@ -26,7 +26,7 @@ pub(crate) fn login(endpoint: &Endpoint) -> String {
 
 /// How to let the login read an attribute, or everything.
 pub(crate) fn grant(endpoint: &Endpoint, attribute: Option<&str>) -> String {
-    let attribute = attribute.map(|name| format!(" attrs={name}")).unwrap_or_default();
+    let attribute = attribute.map_or_default(|name| format!(" attrs={name}"));
     format!(
         "In OpenLDAP, add: olcAccess: {{0}}to dn.subtree=\"{}\"{attribute} by {} read by * break",
         endpoint.base,

@@ -159,7 +159,7 @@ impl Directory {
             let (entries, result) = self.fetch(Search { controls: &controls, ..search }, 0)?;
             entries.into_iter().try_for_each(|entry| visit(self, entry))?;
             let paging = result.ctrls.iter().find(|Control(kind, _)| matches!(kind, Some(ControlType::PagedResults)));
-            cookie = paging.map(|Control(_, raw)| raw.parse::<PagedResults>().cookie).unwrap_or_default();
+            cookie = paging.map_or_default(|Control(_, raw)| raw.parse::<PagedResults>().cookie);
             if cookie.is_empty() || result.rc != 0 {
                 return Ok(result);
             }

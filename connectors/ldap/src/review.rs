@@ -42,7 +42,7 @@ fn states(writes: &[Write]) -> impl Iterator<Item = (&Document, Option<&Document
 pub(crate) fn openldap(state: &mut Writer, layout: Layout, writes: &[Write], kind: RestoreKind) {
     for (wanted, found) in states(writes) {
         let (dn, after) = (field(wanted, DN), state.storable(wanted));
-        let before = found.map(|found| state.storable(found)).unwrap_or_default();
+        let before = found.map_or_default(|found| state.storable(found));
         let notes = &mut state.notes;
         if kind != RestoreKind::IntoEmpty {
             for way in reopened(&after, &before, &display).into_iter().chain(moved_back(wanted, found, &after)) {
@@ -147,7 +147,7 @@ pub(crate) fn active_directory(
             .map(|(dn, guid)| (by_guid(guid.text()).into_bytes(), dn))
             .collect();
         let show = |value: &[u8]| display(names.get(value).map_or(value, |dn| dn.as_bytes()));
-        let before = found.map(|found| resolved(found, found)).unwrap_or_default();
+        let before = found.map_or_default(|found| resolved(found, found));
         for way in reopened(&after, &before, &show).into_iter().chain(moved_back(wanted, found, &after)) {
             notes.add(Caveat::ReopensAccess.finding(dn, way));
         }

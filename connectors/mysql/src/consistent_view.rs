@@ -130,7 +130,7 @@ impl ChangeTracker for MysqlView {
 
     fn stamp(&self, class: usize) -> Stamp {
         let known = self.tracker.as_ref().ok().zip(self.classes.get(class));
-        known.map(|(tracker, class)| tracker.stamp(&class.schema.name)).unwrap_or_default()
+        known.map_or_default(|(tracker, class)| tracker.stamp(&class.schema.name))
     }
 
     fn plan(&self, class: usize, baseline: &Baseline<'_>) -> Result<ClassChanges, SourceError> {

@@ -128,7 +128,7 @@ impl Endpoint {
     /// A URL that means the same in any directory and environment. A password from an option file is not copied.
     pub(crate) fn stored_url(&self) -> String {
         let password = self.password.as_ref().filter(|_| self.has_own_password);
-        let password = password.map(|it| format!(":{}", utf8_percent_encode(it, NAME))).unwrap_or_default();
+        let password = password.map_or_default(|it| format!(":{}", utf8_percent_encode(it, NAME)));
         let files = self.tls.files().chain(self.defaults_file.as_deref().map(|path| ("defaults-file", path)));
         let mut parameters: Vec<String> = files.map(|(name, path)| parameter(name, path)).collect();
         if self.tls.mode != crate::tls::Mode::Preferred {

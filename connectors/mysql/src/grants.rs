@@ -111,7 +111,7 @@ pub(crate) fn read(session: &mut Session, database: &str) -> Result<Vec<Grant>, 
     let mut grants: BTreeMap<(Account, Scope), BTreeSet<String>> = BTreeMap::new();
     for row in session.rows(&sql)? {
         let scope = row.bytes(3).map_or(Scope::Database, |_| Scope::Table(row.text(3)));
-        let column = row.bytes(4).map(|_| format!(" ({})", quote::name(&row.text(4)))).unwrap_or_default();
+        let column = row.bytes(4).map_or_default(|_| format!(" ({})", quote::name(&row.text(4))));
         let held = grants.entry((Account::of_grantee(&row.text(0)), scope)).or_default();
         held.insert(format!("{}{column}", row.text(1)));
         held.extend((row.text(2) == "YES").then(|| "GRANT OPTION".to_owned()));

@@ -39,7 +39,7 @@ pub(crate) fn snapshot_position(
     let (mut last, mut equal) = (<[String; 2]>::default(), 0);
     for _ in 0..READINGS_MAX {
         let rows = session.rows("SHOW STATUS LIKE 'binlog\\_snapshot\\_%'")?;
-        let reading = [0, 1].map(|at| rows.get(at).map(|row| row.text(1)).unwrap_or_default());
+        let reading = [0, 1].map(|at| rows.get(at).map_or_default(|row| row.text(1)));
         if reading.iter().any(String::is_empty) {
             return Ok(BTreeMap::new());
         }

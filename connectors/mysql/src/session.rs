@@ -171,7 +171,7 @@ impl Session {
 
     /// The first column of the first row; empty if there is none.
     pub(crate) fn value(&mut self, sql: &str) -> Result<String, Failure> {
-        Ok(self.rows(sql)?.first().map(|row| row.text(0)).unwrap_or_default())
+        Ok(self.rows(sql)?.first().map_or_default(|row| row.text(0)))
     }
 
     /// Those of these global variables that the server has.

@@ -84,7 +84,7 @@ impl Connector for SearchConnector {
     }
 
     fn warnings(&self, url: &str) -> Vec<String> {
-        Endpoint::parse(url, self.form).map(|endpoint| endpoint.http.warnings()).unwrap_or_default()
+        Endpoint::parse(url, self.form).map_or_default(|endpoint| endpoint.http.warnings())
     }
 
     fn server(&self, url: &str) -> Result<Option<String>, SourceError> {

@@ -32,7 +32,7 @@ pub fn raw_encoding(schema: &ClassSchema) -> Option<&str> {
 
 /// What follows `TO STDOUT` or `FROM STDIN` in a `COPY` of a class.
 pub fn copy_options(schema: &ClassSchema) -> String {
-    raw_encoding(schema).map(|encoding| format!(" WITH (ENCODING {})", literal(encoding))).unwrap_or_default()
+    raw_encoding(schema).map_or_default(|encoding| format!(" WITH (ENCODING {})", literal(encoding)))
 }
 
 /// The type of a column as its class records it.

@@ -283,7 +283,7 @@ fn is_this_machine(host: &str) -> bool {
 }
 
 fn addresses(parameters: &Parameters) -> Result<Vec<Address>, &'static str> {
-    let list = |name: &str| parameters.get(name).map(|list| list.split(',').collect::<Vec<_>>()).unwrap_or_default();
+    let list = |name: &str| parameters.get(name).map_or_default(|list| list.split(',').collect::<Vec<_>>());
     let (hosts, ips, ports) = (list("host"), list("hostaddr"), list("port"));
     if !hosts.is_empty() && !ips.is_empty() && hosts.len() != ips.len() {
         return Err("the number of hosts differs from the number of addresses in hostaddr");

@@ -194,8 +194,8 @@ fn statements(pages: &str, borders: &[u32]) -> Vec<String> {
     let from = std::iter::once(None).chain(borders.iter().map(Some));
     let to = borders.iter().map(Some).chain([None]);
     let part = |(from, to): (Option<&u32>, Option<&u32>)| {
-        let from = from.map(|border| format!(" AND m.oid >= '{border}'")).unwrap_or_default();
-        let to = to.map(|border| format!(" AND m.oid < '{border}'")).unwrap_or_default();
+        let from = from.map_or_default(|border| format!(" AND m.oid >= '{border}'"));
+        let to = to.map_or_default(|border| format!(" AND m.oid < '{border}'"));
         format!(
             "COPY (SELECT m.oid, coalesce(p.at, 0), coalesce(p.data, '') FROM pg_catalog.pg_largeobject_metadata m
                 LEFT JOIN LATERAL ({pages}) p ON true WHERE true{from}{to}) TO STDOUT"

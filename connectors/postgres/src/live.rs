@@ -201,7 +201,7 @@ impl LiveSession for PostgresSession {
         let strength = match lookup.hold {
             Hold::Change => Some("UPDATE"),
             // A lock needs the right to write; without it the server's own checks have to do.
-            Hold::Keep => Some("KEY SHARE").filter(|_| class.unwritable.is_none()),
+            Hold::Keep => class.unwritable.is_none().then_some("KEY SHARE"),
             Hold::Nothing => None,
         };
         let lock = strength.filter(|_| self.intent == Intent::Write).map(|strength| format!(" FOR {strength}"));

@@ -80,7 +80,7 @@ impl QuerySession for Reader {
                 return rejected("PostgreSQL", "COPY is not supported; use SELECT with --format csv");
             }
             let Some(refusal) = error.as_db_error() else { return self.0.fail(error) };
-            let hint = refusal.hint().map(|hint| format!(". {hint}")).unwrap_or_default();
+            let hint = refusal.hint().map_or_default(|hint| format!(". {hint}"));
             rejected("PostgreSQL", format!("{}{hint}", refusal.message()))
         })
     }

@@ -148,7 +148,7 @@ fn installation(request: &SandboxRequest<'_>) -> Result<(u32, PathBuf), SourceEr
     usable.cloned().ok_or_else(|| {
         let place = request.programs.map_or_else(|| "this host".to_owned(), |it| it.display().to_string());
         let newest = found.iter().map(|(version, _)| version).max();
-        let newest = newest.map(|version| format!(", only version {version}")).unwrap_or_default();
+        let newest = newest.map_or_default(|version| format!(", only version {version}"));
         failed(place, format!("has no PostgreSQL server of version {wanted} or newer{newest}")).advise(format!(
             "Install the package postgresql-{wanted}, name the directory of initdb with `programs` in a playbook, or \
              give a database on another server with --to URL."

@@ -66,7 +66,7 @@ impl Connector for ServiceNowConnector {
     }
 
     fn warnings(&self, url: &str) -> Vec<String> {
-        Endpoint::parse(url).map(|endpoint| endpoint.http.warnings()).unwrap_or_default()
+        Endpoint::parse(url).map_or_default(|endpoint| endpoint.http.warnings())
     }
 
     fn server(&self, url: &str) -> Result<Option<String>, SourceError> {

@@ -187,7 +187,7 @@ impl Instance {
     /// see only the login's domain, so the Table API is asked for the rows of any other class.
     pub(crate) fn count_by_class(&self, table: &str) -> Result<BTreeMap<String, u64>, SourceError> {
         let groups = tolerate(self.query(&stats(table, "").query("sysparm_group_by", CLASS_NAME)))?;
-        let groups = groups.ok().and_then(Result::ok).map(|answer| answer.result).unwrap_or_default();
+        let groups = groups.ok().and_then(Result::ok).map_or_default(|answer| answer.result);
         let group = |group: &Json| {
             let class = group.get("groupby_fields").items().first()?.get("value").text();
             Some((class.to_owned(), group.get("stats").get("count").count()?))

@@ -33,7 +33,7 @@ impl DeltaTarget for SqliteTarget {
 
     fn definitions(&self, snapshot: &Outline) -> Result<Fingerprint, SourceError> {
         let blob = self.blobs(snapshot)?.into_iter().find(|blob| blob.role == "fingerprint");
-        Fingerprint::from_blob(&blob.map(|it| it.content).unwrap_or_default())
+        Fingerprint::from_blob(&blob.map_or_default(|it| it.content))
             .map_err(|error| SourceError::engine(Code::Internal, "sqlite_schema", error.to_string()))
     }
 

@@ -298,7 +298,7 @@ impl SqliteSession {
         }
         let mut sets = Vec::with_capacity(columns.len());
         for (at, (column, raw)) in columns.iter().zip(&wide).enumerate() {
-            let name = schema.column(*column).map(|column| quote::name(&column.name)).unwrap_or_default();
+            let name = schema.column(*column).map_or_default(|column| quote::name(&column.name));
             let number = at + 1;
             sets.push(match raw {
                 Some(_) => format!("{name} = CAST(?{number} AS TEXT)"),
@@ -312,7 +312,7 @@ impl SqliteSession {
         let key = row.values(keys).unwrap_or_default();
         let mut conditions = Vec::with_capacity(keys.len());
         for (column, value) in keys.iter().zip(&key) {
-            let name = schema.column(*column).map(|column| quote::name(&column.name)).unwrap_or_default();
+            let name = schema.column(*column).map_or_default(|column| quote::name(&column.name));
             values.push(Some(DynamicValue::decode(&value.bytes).map_err(malformed)?));
             conditions.push(format!("{name} = ?{}", values.len()));
         }
@@ -349,7 +349,7 @@ fn condition<'v>(
         let mut all = Vec::with_capacity(columns.len());
         for (column, value) in columns.iter().zip(values) {
             bound.push(DynamicValue::decode(&value.bytes).map_err(malformed)?);
-            let name = schema.column(*column).map(|column| quote::name(&column.name)).unwrap_or_default();
+            let name = schema.column(*column).map_or_default(|column| quote::name(&column.name));
             all.push(format!("{name} = ?{}", bound.len()));
         }
         any.push(format!("({})", all.join(" AND ")));

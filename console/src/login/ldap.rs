@@ -51,7 +51,7 @@ pub(super) fn authenticate(settings: &Ldap, user: &str, password: &str) -> Resul
     )?;
     let [entry] = found.as_slice() else { return Err(wrong()) };
     let values = |name: &str| {
-        entry.attrs.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, it)| it.clone()).unwrap_or_default()
+        entry.attrs.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map_or_default(|(_, it)| it.clone())
     };
     let mut groups = values("memberOf");
     let (guid, dn) = (object_guid(entry), ldap_escape(entry.dn.as_str()));

@@ -43,7 +43,7 @@ pub(crate) fn show(context: &Context<'_>, number: &str) -> Result<Response, Fail
         |_| Failure::new(Code::NotFound, "there is no such audit event").advise("Choose one in the audit log.");
     let event = events::show(context.client(), number.parse().map_err(unknown)?)?;
     let fields = html! { @for (label, value) in event.fields() { tr { td { (label) } td.object { (value) } } } };
-    let records = event.details.map(|it| it.records).unwrap_or_default();
+    let records = event.details.map_or_default(|it| it.records);
     let shown = records.get(page_range(context, records.len())).unwrap_or_default();
     let markup = html! {
         section.card { (table(&["Field", "Value"], &fields)) }

@@ -42,7 +42,7 @@ pub(super) fn daily(days: &[(WallTime, u64)]) -> Markup {
             }
         }
         div.axis {
-            span { (days.first().map(|(time, _)| day(*time)).unwrap_or_default()) }
+            span { (days.first().map_or_default(|(time, _)| day(*time))) }
             span { "highest: " (text::size(largest)) }
             span { "today" }
         }

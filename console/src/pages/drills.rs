@@ -42,7 +42,7 @@ pub(crate) fn list(context: &Context<'_>) -> Result<Response, Failure> {
         @if !listing.scheduled.is_empty() { section.card {
             h2 { "Scheduled on the console's host" }
             (table(&["Source", "Drill", "Schedule", "Next"], &html! { @for it in &listing.scheduled {
-                tr { td { (it.subject) } td { (it.drill) } td { (it.schedule) } td { (it.next_start.map(text::time).unwrap_or_default()) } }
+                tr { td { (it.subject) } td { (it.drill) } td { (it.schedule) } td { (it.next_start.map_or_default(text::time)) } }
             } }))
         } }
     };

@@ -34,7 +34,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
         log.transactions.truncate(log.transactions.len().saturating_sub(positions.start));
         Ok((log, listing::labels(&newest)?, listing::classes(&newest)?))
     });
-    let log = read.as_ref().map(|(log, ..)| log.clone()).unwrap_or_default();
+    let log = read.as_ref().map_or_default(|(log, ..)| log.clone());
     let markup = html! {
         (warnings(&monitor.warnings()))
         section.card { h2 { "Recoverable range" } (range(&journal, &log, client.clock.wall())) }

@@ -138,7 +138,7 @@ fn restore_table(restores: &[Restore]) -> Markup {
     let rows = html! { @for it in restores { tr {
         th scope="row" { a href={ "/restores/" (it.id) } { (it.title()) } }
         td { (it.badges()) }
-        td.number { (it.past.as_ref().and_then(|it| it.records).map(text::count).unwrap_or_default()) }
+        td.number { (it.past.as_ref().and_then(|it| it.records).map_or_default(text::count)) }
         td { (text::time(it.time)) }
         td { (it.operator) }
     } } };

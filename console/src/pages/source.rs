@@ -136,7 +136,7 @@ fn run_table(runs: &[RunLine]) -> Markup {
         _ => Tone::Warn,
     };
     let rows = html! { @for it in runs { tr {
-        td { (it.ended.map(text::time).unwrap_or_default()) }
+        td { (it.ended.map_or_default(text::time)) }
         td { (it.cause_text()) }
         td { (badge(tone(it.state_text()), it.state_text())) }
         td.number { (measured(it.duration_ms, None)) }

@@ -64,7 +64,7 @@ impl Caller {
         let kind = match id.role {
             Role::Operator => {
                 let registered = query::operator_of(rows, &subject)?;
-                CallerKind::Operator(registered.map(|(_, row)| row.roles).unwrap_or_default())
+                CallerKind::Operator(registered.map_or_default(|(_, row)| row.roles))
             }
             Role::Coordinator => member_kind(rows, &subject)?,
             Role::Agent => CallerKind::Agent,

@@ -85,7 +85,7 @@ impl Plan {
     /// Returns the plan for these survivors, explicitly abandoning any that could elect a leader on their own.
     pub fn forsaking(surveys: &[Survey]) -> Result<Self, PlanRefused> {
         let members = by_member(surveys)?;
-        let forsaken = guard::majority_of(&members).map(|majority| majority.sound).unwrap_or_default();
+        let forsaken = guard::majority_of(&members).map_or_default(|majority| majority.sound);
         Self::build(surveys, &members, forsaken)
     }
 

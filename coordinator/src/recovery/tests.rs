@@ -526,6 +526,6 @@ fn member_ids_are_text_in_human_readable_formats() {
     let id = MemberId::from_number(u64::MAX).unwrap();
     assert_eq!(serde_json::to_string(&id).unwrap(), "\"ffffffffffffffff\"");
     assert_eq!(serde_json::from_str::<MemberId>("\"ffffffffffffffff\"").unwrap(), id);
-    assert_eq!(postcard::from_bytes::<MemberId>(&postcard::to_stdvec(&id).unwrap()).unwrap(), id);
+    assert_eq!(postcard::from_bytes::<MemberId>(&postcard::to_vec(&id).unwrap()).unwrap(), id);
     assert_eq!(Position::default().index.0, 0);
 }

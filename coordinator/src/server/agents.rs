@@ -264,7 +264,7 @@ impl AgentService {
         let (source, now) = (SourceId(fixed(source, "a source's id")?), self.clock.wall());
         self.own_source(peer, source).await?;
         let mut context = look(&self.engine, move |rows| suspects::context(rows, source, now).map(Ok)).await?;
-        let hosts = self.liveness.as_ref().map(|it| it.levels()).unwrap_or_default();
+        let hosts = self.liveness.as_ref().map_or_default(|it| it.levels());
         context.allows_delta_manifests =
             Some(super::features::allows_delta_manifests(&self.engine, self.members.clone(), hosts).await?);
         serde_json::to_vec(&context).map_err(|error| rejected("malformed", &error.to_string()))
@@ -339,7 +339,7 @@ fn own_sources(
             name: row.facts.name.to_string(),
             domain: row.facts.domain.0.to_vec(),
             terms_version: row.terms_version,
-            contract: contract.map(|document| document.as_bytes().to_vec()).unwrap_or_default(),
+            contract: contract.map_or_default(|document| document.as_bytes().to_vec()),
             is_paused: row.is_paused,
             is_disabled: row.is_disabled,
         });
@@ -350,7 +350,7 @@ fn own_sources(
             break;
         }
     }
-    let next_after = next_after.map(|source| source.0.to_vec()).unwrap_or_default();
+    let next_after = next_after.map_or_default(|source| source.0.to_vec());
     Ok(Ok(Sources { sources, next_after }))
 }
 

@@ -401,7 +401,7 @@ impl Operators for OperatorService {
         });
         let status = looked.await.map_err(|error| Status::unavailable(error.to_string()))?;
         let status = status.map_err(|failure| Status::permission_denied(failure.message))?;
-        let problems = self.problems.as_ref().map(|it| it.current()).unwrap_or_default();
+        let problems = self.problems.as_ref().map_or_default(|it| it.current());
         Ok(Response::new(StatusReply { problems, ..status }))
     }
 

@@ -148,7 +148,7 @@ impl DepotService {
             if is_denied(rows, &asked.names, &asked.serials)? {
                 return Ok(Err(rejected("denied", "the agent or its issuer is on the deny-list")));
             }
-            let agent = asked.names.first().map(String::as_str).unwrap_or_default();
+            let agent = asked.names.first().map_or_default(String::as_str);
             let judged = judge_upload(rows, id, &depot, (source, upload, asked.epoch), agent)?;
             judged.map_or_else(
                 |failure| Ok(Err(failure)),
@@ -281,7 +281,7 @@ fn judge_upload(
     }
     let run = query::upload(rows, source, epoch)?.and_then(|upload| upload.run);
     let (run, (stored_bytes, quota_bytes)) =
-        (run.map(|run| run.0.to_vec()).unwrap_or_default(), retention::usage(rows, source)?);
+        (run.map_or_default(|run| run.0.to_vec()), retention::usage(rows, source)?);
     let keys = keys::update(rows, source, row.facts.domain, None)?;
     Ok(Ok(Welcome { run, quota_bytes, stored_bytes, keys, ..welcome(rows, source, &row.facts)? }))
 }

@@ -77,7 +77,7 @@ pub(super) async fn not_leader(engine: &Engine, leader: Option<MemberId>) -> Fai
     let again = "Retry on the leader, or on any member in a moment.";
     let mut failure = failure(Class::Retry, "not-leader", "this member is not the leader", again);
     failure.leader = address_of(engine, leader).await.unwrap_or_default();
-    failure.leader_id = leader.map(|id| id.to_string()).unwrap_or_default();
+    failure.leader_id = leader.map_or_default(|id| id.to_string());
     failure
 }
 

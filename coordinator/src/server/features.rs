@@ -130,7 +130,7 @@ pub(super) async fn try_newest_guards(
     liveness: Option<&HostLiveness>,
     is_initial: bool,
 ) -> Result<(), Failure> {
-    let levels = liveness.map(HostLiveness::levels).unwrap_or_default();
+    let levels = liveness.map_or_default(HostLiveness::levels);
     let is_new_and_current = look(engine, move |rows| {
         let is_new = is_initial && query::sources(rows, None, 1)?.rows.is_empty();
         Ok(Ok(is_new && levels.outdated_hosts(rows, FeatureLevel::SUPPORTED)?.is_empty()))

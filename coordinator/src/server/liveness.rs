@@ -197,5 +197,5 @@ impl HostLiveness {
 
 /// The health and free space of the depots. Empty in a room, which has no failure detector.
 pub(super) fn conditions(liveness: Option<&Arc<HostLiveness>>) -> DepotConditions {
-    liveness.map(|it| it.depots()).unwrap_or_default()
+    liveness.map_or_default(|it| it.depots())
 }

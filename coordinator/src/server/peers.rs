@@ -545,7 +545,7 @@ fn proposal(answer: Answer) -> Proposed {
 
 fn outcome_reply(outcome: &Outcome) -> Proposed {
     // Serialising to memory can't fail. If it did, the sender would retry to learn the outcome.
-    postcard::to_stdvec(outcome).map_or(Proposed::Unknown(true), |bytes| Proposed::Outcome(bytes.into()))
+    postcard::to_vec(outcome).map_or(Proposed::Unknown(true), |bytes| Proposed::Outcome(bytes.into()))
 }
 
 /// Refuses a caller that is known to have been removed from the cluster. An unknown caller is accepted, because this

@@ -67,7 +67,7 @@ impl PendingEvidence {
         for (subject, name) in self.names {
             if cx.change.get::<AuditedNames>(&subject)?.as_ref() != Some(&name) {
                 let operator = cx.change.get::<Operators>(&name)?.filter(|row| row.subject == subject);
-                let roles = operator.map(|row| format!(" roles={}", listed(&row.roles))).unwrap_or_default();
+                let roles = operator.map_or_default(|row| format!(" roles={}", listed(&row.roles)));
                 cx.audit((NAME_ACTION, printable(&format!("{subject} {name}{roles}"))));
                 cx.put::<AuditedNames>(&subject, &name)?;
             }

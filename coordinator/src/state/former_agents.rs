@@ -40,7 +40,7 @@ pub(crate) fn pending(rows: &Rows) -> Result<Vec<FormerAgent>, Unreadable> {
                 agent,
                 name: row.name.to_string(),
                 is_forbidden: location.as_ref().is_some_and(|it| !rules.site(it).is_allowed()),
-                jurisdiction: location.map(|it| it.jurisdiction).unwrap_or_default(),
+                jurisdiction: location.map_or_default(|it| it.jurisdiction),
                 is_retired: row.state != AgentState::Active,
             }));
         }

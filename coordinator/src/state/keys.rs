@@ -51,7 +51,7 @@ pub(crate) fn stored(cx: &Context<'_>, domain: DomainId) -> Result<Option<Keyrin
 
 /// The keys that the keyring `one` has and `other` lacks.
 pub(crate) fn keys_only_in(one: &Keyring, other: Option<&Keyring>) -> Vec<KeyInfo> {
-    let others = other.map(Keyring::keys).unwrap_or_default();
+    let others = other.map_or_default(Keyring::keys);
     one.keys().into_iter().filter(|key| !others.iter().any(|it| it.is_same(key))).collect()
 }
 

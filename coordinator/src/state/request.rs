@@ -70,8 +70,8 @@ impl Request {
             stamp: self.stamp,
         };
         // Serialising into memory can't fail for any type in a request.
-        let bytes = postcard::to_extend(&head, vec![VERSION]).and_then(|out| postcard::to_extend(&self.command, out));
-        let bytes = bytes.map_err(|_| RequestTooLong { bytes: usize::MAX })?;
+        let mut bytes = vec![VERSION];
+        postcard::to_extend(&(&head, &self.command), &mut bytes).map_err(|_| RequestTooLong { bytes: usize::MAX })?;
         if bytes.len() > REQUEST_BYTES_MAX {
             return Err(RequestTooLong { bytes: bytes.len() });
         }

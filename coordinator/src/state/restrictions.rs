@@ -54,7 +54,7 @@ fn lineage_of(recovery: &ForcedBootstrapRow) -> String {
 
 /// Identifies the latest recovery.
 pub(crate) fn lineage(rows: &Rows) -> Result<String, Unreadable> {
-    Ok(all::<Refoundings>(rows)?.last().map(|(_, it)| lineage_of(it)).unwrap_or_default())
+    Ok(all::<Refoundings>(rows)?.last().map_or_default(|(_, it)| lineage_of(it)))
 }
 
 /// A page of the restrictions. The first one has the keyrings and the holds too.

@@ -123,7 +123,7 @@ pub fn state(rows: &Rows, source: SourceId, now: Now) -> Result<Option<SourceSta
     let tracking = rows.get::<Tracked>(&source)?;
     let policy = query::contract(rows, &source)?.or_else(|| tracking.as_ref()?.final_policy.clone());
     let deletions = rows.get::<Forgotten>(&source)?.unwrap_or_default();
-    let unordered = tracking.as_ref().map(|it| it.unordered.clone()).unwrap_or_default();
+    let unordered = tracking.as_ref().map_or_default(|it| it.unordered.clone());
     let (trash_ms, is_removed) = (settings(rows)?.trash_ms, registered.is_none());
     let state = SourceState {
         source,
@@ -143,7 +143,7 @@ pub fn state(rows: &Rows, source: SourceId, now: Now) -> Result<Option<SourceSta
 
 /// The next page of a source's uncollected snapshots, ascending. The page after the last one is empty.
 pub fn history(rows: &Rows, source: SourceId, after: u64) -> Result<Vec<Entry>, Unreadable> {
-    let unordered = rows.get::<Tracked>(&source)?.map(|it| it.unordered).unwrap_or_default();
+    let unordered = rows.get::<Tracked>(&source)?.map_or_default(|it| it.unordered);
     let remaining = Sequences::range(after.saturating_add(1), newest(rows, source)?);
     let remaining = remaining.without(&rows.get::<Forgotten>(&source)?.unwrap_or_default().collected);
     let page = remaining.numbers().take(PAGE_ROWS_MAX);
@@ -224,7 +224,7 @@ pub fn extended_order(
 fn deletable_journal(rows: &Rows, state: &SourceState, depot: DepotId) -> Result<Sequences, Unreadable> {
     let (source, collected) = (state.source, &state.deletions.collected);
     let obsolete = tables::journal::obsolete_bases(rows, state)?;
-    let chains = rows.get::<Tracked>(&source)?.map(|it| it.chains).unwrap_or_default();
+    let chains = rows.get::<Tracked>(&source)?.map_or_default(|it| it.chains);
     let (candidates, mut needed) = (obsolete.without(collected), Sequences::default());
     let mut next = candidates.last();
     for _ in 0..ABSORBING_CHECKED_MAX {

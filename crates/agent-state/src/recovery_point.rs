@@ -33,7 +33,7 @@ impl AgentFolder {
 
     /// The classes that the journal lacks, each with the reason.
     pub(crate) fn uncovered_classes(&self, source: SourceId) -> BTreeMap<String, String> {
-        self.saved_recovery(source).map(|saved| saved.uncovered).unwrap_or_default()
+        self.saved_recovery(source).map_or_default(|saved| saved.uncovered)
     }
 
     fn saved_recovery(&self, source: SourceId) -> Option<Saved> {

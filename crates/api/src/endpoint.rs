@@ -111,7 +111,7 @@ impl HttpEndpoint {
     /// Problems that can be seen without connecting.
     pub fn warnings(&self) -> Vec<String> {
         let Login { token, authenticator, .. } = &self.login;
-        let files = authenticator.as_ref().map(|it| it.files()).unwrap_or_default();
+        let files = authenticator.as_ref().map_or_default(|it| it.files());
         let secrets = token.iter().map(|(_, file)| file).chain(&files);
         let missing =
             secrets.chain(self.connection.ca_file()).filter(|file| !file.exists()).map(|file| missing_file(file));

@@ -59,7 +59,7 @@ impl MappedStore<'_> {
 
     /// Switches to the ids of stored records. `earlier` is the map of a restore that is undone.
     pub(crate) fn match_ids(&mut self, stored: StoredRecords<'_>, earlier: &IdMap) -> Result<(), SourceError> {
-        let log = self.log.as_ref().map(|log| log.entries()).unwrap_or_default();
+        let log = self.log.as_ref().map_or_default(|log| log.entries());
         self.ids = match_ids(self.inner.as_mut(), stored, earlier, &log)?;
         Ok(())
     }

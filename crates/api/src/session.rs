@@ -102,7 +102,7 @@ impl BufferedSession {
                     if cascade.effect == Effect::Deletes && stays(&cascade.class, &key) {
                         let name = format!("{}:{}", cascade.class, key.join(","));
                         let why = last.examples.iter().find(|it| it.subject == name);
-                        let why = why.map(|it| format!(". It {}", it.message)).unwrap_or_default();
+                        let why = why.map_or_default(|it| format!(". It {}", it.message));
                         let message = format!("nothing was deleted, because the server would delete {name} too{why}");
                         return Err(SourceError::engine(Code::TargetFailed, place.as_str(), message));
                     }

@@ -82,7 +82,7 @@ pub(super) struct DefaultEntry {
 }
 
 fn list(texts: Option<&Texts>) -> Vec<String> {
-    texts.map(Texts::to_vec).unwrap_or_default()
+    texts.map_or_default(Texts::to_vec)
 }
 
 impl DefaultEntry {
@@ -315,7 +315,7 @@ impl File {
 
     /// Adds the key and its line to a failure.
     pub(super) fn at(&self, keys: &[&str], failure: Failure) -> Failure {
-        let line = self.line_of(keys).map(|line| format!("line {line}, ")).unwrap_or_default();
+        let line = self.line_of(keys).map_or_default(|line| format!("line {line}, "));
         let (code, next) = (failure.code(), failure.next().to_owned());
         Failure::because(
             code,

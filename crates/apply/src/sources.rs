@@ -105,7 +105,7 @@ impl<'a> Planner<'a> {
             continuous::require_unmasked(name, profile)
                 .map_err(|failure| self.file.at(&["sources", name, "continuous"], failure))?;
         }
-        let rules = entry.thresholds.as_ref().map(Texts::to_vec).unwrap_or_default();
+        let rules = entry.thresholds.as_ref().map_or_default(Texts::to_vec);
         thresholds::parse(&rules).map_err(|failure| self.file.at(&["sources", name, "thresholds"], failure))?;
         let change = folder.map(|folder| ThresholdChange::plan(folder, name, &rules)).transpose()?;
         if let Some(change) = change.filter(|change| !change.changes.is_empty()) {

@@ -155,7 +155,7 @@ fn without_content(error: &SourceError) -> String {
     let (code, text) = (error.code(), error.to_string());
     let digits = text.split_once("HTTP ").and_then(|(_, rest)| rest.split(|c: char| !c.is_ascii_digit()).next());
     let status = digits.and_then(|digits| digits.parse::<u16>().ok()).filter(|status| (100..600).contains(status));
-    let status = status.map(|status| format!(", HTTP {status}")).unwrap_or_default();
+    let status = status.map_or_default(|status| format!(", HTTP {status}"));
     // Connectors use the same codes for a source and for a test system.
     format!("{} ({code}{status})", code.title().trim_end_matches('.').replace("source", "system"))
 }

@@ -295,7 +295,7 @@ pub fn warning_after_publish(
     if matches!(error, SourceError::Stopped) {
         return Err(error);
     }
-    let because = std::error::Error::source(&error).map(|cause| format!(": {cause}")).unwrap_or_default();
+    let because = std::error::Error::source(&error).map_or_default(|cause| format!(": {cause}"));
     let message = sentence(format!("{error}{because}"));
     Ok(Some(Finding { severity: Severity::Warning, subject: path.display().to_string(), message }))
 }

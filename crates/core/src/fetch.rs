@@ -130,7 +130,7 @@ impl FetchRequest {
             }),
             Self::Manifests { from } => framed(out, 34, |out| out.extend_from_slice(&from.to_be_bytes())),
             Self::Packs { after } => framed(out, 35, |out| {
-                out.extend_from_slice(after.as_ref().map(|pack| &pack.0[..]).unwrap_or_default());
+                out.extend_from_slice(after.as_ref().map_or_default(|pack| &pack.0[..]));
             }),
             Self::Read { part, offset, bytes } => framed(out, 36, |out| {
                 put_part(out, *part);

@@ -52,7 +52,7 @@ impl Checks for DrillReport {
                 Verdict::Warning => (Outcome::Passed, "warning: "),
                 Verdict::Failed => (Outcome::Failed, ""),
             };
-            let next = check.next.as_ref().map(|next| format!(". {next}")).unwrap_or_default();
+            let next = check.next.as_ref().map_or_default(|next| format!(". {next}"));
             Case { name: check.label(), outcome, message: format!("{prefix}{}{next}", check.message) }
         };
         let suite = |name: &str, cases| Suite { name: format!("drill {}.{name}", self.drill), cases };

@@ -181,7 +181,7 @@ impl Drill {
     pub fn load(client: &Client, subject: &str, is_set: bool, overrides: Overrides) -> Result<Self, Failure> {
         let path = Path::new(subject);
         let (mut playbook, base, stem) = if !is_set && is_playbook(subject) {
-            let base = absolute(path)?.parent().map(Path::to_owned).unwrap_or_default();
+            let base = absolute(path)?.parent().map_or_default(Path::to_owned);
             (read(path, &base)?, base, path.file_stem().map(|stem| name_from(&stem.to_string_lossy())))
         } else {
             let (source, set) =

@@ -54,7 +54,7 @@ pub(super) fn restore(
     selected.snapshot.heed(Arc::clone(&progress));
     let _tracker = client.track(Operation::Query, format!("restoring records of {}", selected.source), &progress);
     let (view, target, what) = (selected.snapshot.view()?, sandbox.live()?, || "can't restore the chosen records");
-    let rules = profile_of(&view).attempt(what)?.map(|profile| profile.references).unwrap_or_default();
+    let rules = profile_of(&view).attempt(what)?.map_or_default(|profile| profile.references);
     let mut excluded = BTreeSet::new();
     let (chosen, request, plan) = loop {
         let records = choose(client, &view, count, &excluded)?;

@@ -113,7 +113,7 @@ impl<'a> SandboxPlan<'a> {
         let mut scratch = Scratch::create(&parent, &token).attempt(what)?;
         let url = match (self.given, self.connector.sandboxes()) {
             (None, Some(sandboxes)) => sandboxes.start(&self.request(), &mut scratch).attempt(what)?,
-            (given, _) => given.map(|target| target.url.clone()).unwrap_or_default(),
+            (given, _) => given.map_or_default(|target| target.url.clone()),
         };
         Ok(Sandbox { plan: self, url, scratch, is_created: false })
     }

@@ -235,7 +235,7 @@ pub fn remove(client: &Client, subject: &str, name: Option<&str>, is_plan: bool)
     let overrides = Overrides { name: name.map(str::to_owned), ..Overrides::default() };
     let playbook = is_playbook(subject).then(|| Drill::load(client, subject, false, overrides)).transpose()?;
     let (subject, name) = playbook.as_ref().map_or((subject, name), |drill| (drill.subject(), Some(drill.name())));
-    let mut found = host(client).map(|host| readable(client, host)).unwrap_or_default();
+    let mut found = host(client).map_or_default(|host| readable(client, host));
     found.retain(|it| it.drill.subject() == subject && name.is_none_or(|name| name == it.drill.name));
     if let Some(name) = name.filter(|_| found.is_empty())
         && deadline::expected(client, subject).is_ok_and(|drills| drills.contains(name))
@@ -246,10 +246,8 @@ pub fn remove(client: &Client, subject: &str, name: Option<&str>, is_plan: bool)
     let scheduled = match found.as_slice() {
         [only] => only,
         [] => {
-            let what = format!(
-                "this host has no scheduled drill {}of {subject}",
-                name.map(|it| format!("{it} ")).unwrap_or_default()
-            );
+            let what =
+                format!("this host has no scheduled drill {}of {subject}", name.map_or_default(|it| format!("{it} ")));
             return Err(Failure::new(Code::NotFound, what).advise("List them with `strongroom drill ls`."));
         }
         several => {

@@ -54,8 +54,11 @@ pub(super) fn members(client: &Client, drill: &Drill) -> Result<Vec<Member>, Fai
         let is_region_loss = drill.playbook.kind == Kind::RegionLoss;
         members.push(Member {
             rto_limit_ms: limit("rto", &drill.playbook.rto, rto_s)?,
-            rpo_limit_ms: Some(limit("rpo", &drill.playbook.rpo, rpo_s)?)
-                .filter(|_| drill.selector() == "latest" && !schedule.row.is_imported),
+            rpo_limit_ms: (drill.selector() == "latest" && !schedule.row.is_imported).then_some(limit(
+                "rpo",
+                &drill.playbook.rpo,
+                rpo_s,
+            )?),
             lost_region: is_region_loss.then(|| lost_region(&mut schedule, drill)).transpose()?,
             row: schedule.row.clone(),
         });

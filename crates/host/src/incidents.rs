@@ -34,7 +34,7 @@ pub async fn report(members: &Members, Incident { kind, suspect, source, code }:
             Suspect::Agent(agent) => report_request::Suspect::Agent(agent.0.to_vec()),
             Suspect::Depot(depot) => report_request::Suspect::Depot(depot.0.to_vec()),
         }),
-        source: source.map(|source| source.0.to_vec()).unwrap_or_default(),
+        source: source.map_or_default(|source| source.0.to_vec()),
         code: code.number().into(),
     };
     let sent = members.ask(REPORT_TIMEOUT, |channel| {

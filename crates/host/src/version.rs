@@ -28,7 +28,7 @@ pub fn with_commit() -> String {
 pub fn description() -> &'static str {
     static DESCRIPTION: OnceLock<String> = OnceLock::new();
     DESCRIPTION.get_or_init(|| {
-        let commit = commit().map(|commit| format!("commit {commit}, ")).unwrap_or_default();
+        let commit = commit().map_or_default(|commit| format!("commit {commit}, "));
         format!("{NUMBER} ({commit}feature level {})", FeatureLevel::SUPPORTED)
     })
 }

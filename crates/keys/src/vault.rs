@@ -240,7 +240,7 @@ pub(crate) fn transit_key(url: &str) -> Result<Key, SourceError> {
     let parameters = parameters(url)?;
     let server = parameters.url[url::Position::BeforeHost..url::Position::AfterPort].to_owned();
     let vault = Vault::new(parameters)?;
-    let namespace = vault.namespace.as_ref().map(|it| format!("{}/", it.trim_matches('/'))).unwrap_or_default();
+    let namespace = vault.namespace.as_ref().map_or_default(|it| format!("{}/", it.trim_matches('/')));
     Ok(Key { kind: "vault", id: format!("vault://{server}/{namespace}{}", vault.path), provider: Box::new(vault) })
 }
 

@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn a_text_out_of_form_is_not_decoded() {
-        let bytes = postcard::to_stdvec("Not A Name").unwrap();
+        let bytes = postcard::to_vec("Not A Name").unwrap();
         assert!(postcard::from_bytes::<Name>(&bytes).is_err());
         assert!(CountryCode::new("de").is_err() && CountryCode::new("DEU").is_err() && CountryCode::new("DE").is_ok());
     }

@@ -78,7 +78,7 @@ impl Directory {
 impl Announced {
     fn of(request: &RequestLine, overview: &Overview) -> Self {
         let source = overview.sources.iter().find(|it| Some(&it.source) == request.source_id.as_ref());
-        let reason = request.reason.as_ref().map(|it| format!(" (reason: {it})")).unwrap_or_default();
+        let reason = request.reason.as_ref().map_or_default(|it| format!(" (reason: {it})"));
         Self {
             id: request.request.clone(),
             requester: request.requester.clone(),

@@ -119,7 +119,7 @@ impl Agent {
 
     fn event_line(&self, event: &Event) -> String {
         let (title, text) = (escaped(&event.title()), escaped(&event.text()));
-        let time = WallTime::parse(&event.time).map(|it| format!("|d:{}", it.0 / 1_000_000)).unwrap_or_default();
+        let time = WallTime::parse(&event.time).map_or_default(|it| format!("|d:{}", it.0 / 1_000_000));
         let level = match event.event.as_str() {
             _ if event.is_failure() => "error",
             WARNING => "warning",

@@ -143,7 +143,7 @@ impl Mailer {
     /// The mail's id, which stays the same when it is sent again, and its headers and body in ASCII.
     fn content(&self, notification: &Notification, checkpoint: Option<&str>) -> Result<(String, Vec<u8>), String> {
         let event = &notification.event;
-        let cluster = event.cluster.as_ref().map(|id| format!("\nCluster: {id}")).unwrap_or_default();
+        let cluster = event.cluster.as_ref().map_or_default(|id| format!("\nCluster: {id}"));
         let body = format!("{}{cluster}\nTime: {}\n", notification.text(), event.time);
         let subject = notification.title().replace(char::is_control, "?").replace("=?", "= ?");
         let time_us = WallTime::parse(&event.time).map_or(0, |it| it.0.unsigned_abs());

@@ -45,7 +45,7 @@ impl Notification {
         let mut lines = vec![self.event.text()];
         lines.extend(self.reminder.then(|| "This problem is still open.".to_owned()));
         lines.extend(self.related.iter().take(LISTED_MAX).map(|it| {
-            let owner = it.owner.as_ref().map(|owner| format!(" (owner: {owner})")).unwrap_or_default();
+            let owner = it.owner.as_ref().map_or_default(|owner| format!(" (owner: {owner})"));
             format!("Also {}: {}{owner}", it.about, it.message)
         }));
         if self.related.len() > LISTED_MAX {

@@ -193,7 +193,7 @@ impl Monitor {
             deliveries.outbox.expire(&targets, self.client.clock.wall(), life_us);
             deliveries.errors.retain(|destination, _| round.is_some() && targets.get(*destination).is_some());
         }
-        let warnings = round.as_ref().map(|round| self.deliver_all(round, &mut state)).unwrap_or_default();
+        let warnings = round.as_ref().map_or_default(|round| self.deliver_all(round, &mut state));
         state.truncate();
         let mut checked = Checked { warnings, problems: state.problems(&self.routes), handover: None };
         if let Some(at_ms) = cluster_ms.filter(|_| round.is_some_and(|it| it.holds_lease)) {

@@ -265,7 +265,7 @@ impl Instance {
                 None => client.request(method, url).bearer_auth(secret),
             };
             let request = request.header(ACCEPT, "application/json").header(CONTENT_TYPE, "application/json");
-            request.timeout(SLOW_TIMEOUT).body(body.map(Value::to_string).unwrap_or_default())
+            request.timeout(SLOW_TIMEOUT).body(body.map_or_default(Value::to_string))
         };
         http.exchange(&self.server, request, async |response| {
             let is_basic_refused = user.is_some() && response.status() == StatusCode::UNAUTHORIZED;

@@ -44,7 +44,7 @@ impl Target {
     /// Its scheme, host and port, or the path of its socket.
     pub(super) fn server(&self, destination: Destination) -> String {
         let Ok(url) = Url::parse(&self.url) else { return String::new() };
-        let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+        let port = url.port().map_or_default(|port| format!(":{port}"));
         let rest = if destination.has_secret_url() { "/…" } else { "" };
         format!("{}://{}{port}{rest}", url.scheme(), url.host_str().unwrap_or(url.path()))
     }
@@ -161,7 +161,7 @@ impl Targets {
         home.write(ORIGINS, &serde_json::to_string(&origins).attempt(what)?).attempt(what)?;
         for destination in Destination::ALL {
             let (name, target) = (stored_file(destination), self.get(destination));
-            let text = target.map(|target| target.stored(destination)).unwrap_or_default();
+            let text = target.map_or_default(|target| target.stored(destination));
             if home.read_if_there(&name).ok().map(Option::unwrap_or_default).as_ref() != Some(&text) {
                 home.write(&name, &text).attempt(what)?;
             }

@@ -337,7 +337,7 @@ impl Manifests {
 
     /// What the coordinator knows of a snapshot's comparison with earlier ones.
     pub fn assess(&self, head: &ManifestHead) -> Assessment {
-        self.suspects.get(&head.source).map(|it| it.state.assess(head.sequence)).unwrap_or_default()
+        self.suspects.get(&head.source).map_or_default(|it| it.state.assess(head.sequence))
     }
 
     /// The packs that a snapshot needs, according to the manifest chain.

@@ -132,7 +132,7 @@ impl DepotStore {
         content.try_reserve_exact(usize::try_from(list.bytes).map_err(|_| no_memory())?).map_err(|_| no_memory())?;
         for chunk in &list.chunks {
             self.first(&ObjectId::Chunk(chunk.id), |stored| {
-                let body = stored.object().map(|object| object.body).unwrap_or_default();
+                let body = stored.object().map_or_default(|object| object.body);
                 verifier.push(body)?;
                 content.extend_from_slice(body);
                 Ok(())

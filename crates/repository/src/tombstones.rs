@@ -42,7 +42,7 @@ impl Depot {
         if file.is_none() {
             tracing::warn!(%source, "the tombstones of a source are corrupt");
         }
-        Ok(file.map(|it| it.tombstones).unwrap_or_default())
+        Ok(file.map_or_default(|it| it.tombstones))
     }
 
     /// Stores a source's tombstones if they differ. What was collected stays so, even if the coordinator has lost that.

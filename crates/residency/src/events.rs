@@ -68,7 +68,7 @@ impl Event {
                 ("placement.begin", format!("at {depot} {name} in {jurisdiction}"))
             }
             Self::Confirm(depot, Inventory { snapshots, newest, packs, bytes, locked_until }) => {
-                let lock = locked_until.map(|time| format!(" locked_until={}", time.to_rfc3339())).unwrap_or_default();
+                let lock = locked_until.map_or_default(|time| format!(" locked_until={}", time.to_rfc3339()));
                 let counts = format!("snapshots={snapshots} newest={newest} packs={packs} bytes={bytes}");
                 ("placement.confirm", format!("at {depot} {counts}{lock}"))
             }

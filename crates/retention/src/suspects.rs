@@ -277,7 +277,7 @@ impl Suspects {
 
     /// The totals of an open finding.
     pub fn totals(&self, sequence: u64) -> AnomalyTotals {
-        self.totals.iter().find(|(it, _)| *it == sequence).map(|(_, totals)| *totals).unwrap_or_default()
+        self.totals.iter().find(|(it, _)| *it == sequence).map_or_default(|(_, totals)| *totals)
     }
 
     /// The assessment of a snapshot.

@@ -22,13 +22,13 @@ struct mechanism { ck_ulong type; struct gcm_parameters *gcm; };
 static struct function_list *softhsm, restricted;
 
 static ck_ulong open_session(ck_ulong slot, ck_ulong flags, void *application, void *notify, ck_ulong *session) {
-    __typeof__(open_session) *next = softhsm->functions[OPEN_SESSION];
+    typeof(open_session) *next = softhsm->functions[OPEN_SESSION];
     return flags & CKF_RW_SESSION ? next(slot, flags, application, notify, session) : CKR_FUNCTION_FAILED;
 }
 
 static ck_ulong encrypt_init(ck_ulong session, struct mechanism *mechanism, ck_ulong key) {
     static const unsigned char zeros[12];
-    __typeof__(encrypt_init) *next = softhsm->functions[ENCRYPT_INIT];
+    typeof(encrypt_init) *next = softhsm->functions[ENCRYPT_INIT];
     if (mechanism->gcm->iv_len != sizeof zeros || memcmp(mechanism->gcm->iv, zeros, sizeof zeros) != 0)
         return CKR_MECHANISM_PARAM_INVALID;
     return getentropy(mechanism->gcm->iv, sizeof zeros) == 0 ? next(session, mechanism, key) : CKR_FUNCTION_FAILED;
@@ -36,7 +36,7 @@ static ck_ulong encrypt_init(ck_ulong session, struct mechanism *mechanism, ck_u
 
 ck_ulong C_GetFunctionList(struct function_list **list) {
     void *module = dlopen(getenv("SOFTHSM_MODULE"), RTLD_NOW);
-    __typeof__(C_GetFunctionList) *next = module ? dlsym(module, "C_GetFunctionList") : NULL;
+    typeof(C_GetFunctionList) *next = module ? dlsym(module, "C_GetFunctionList") : nullptr;
     if (!next || next(&softhsm) != 0)
         return CKR_FUNCTION_FAILED;
     restricted = *softhsm;

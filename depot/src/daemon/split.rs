@@ -27,7 +27,7 @@ pub(super) fn split_by_source(from: &Path, into: &Path) -> Result<(), DepotError
     for source in keyring.sources() {
         let own = sources.of(source, depot.domain(), depot.profile())?;
         let folder = RealDisk::open(into.join(path_of(source, depot.domain()))).map_err(BackendError::from)?;
-        let packs = packs.get(&source).map(Vec::as_slice).unwrap_or_default();
+        let packs = packs.get(&source).map_or_default(Vec::as_slice);
         DirectoryBackend::link_packs(from, &folder, packs)?;
         for sequence in depot.sequences(source)? {
             own.put_manifest(&backend.read_manifest(source, sequence)?)?;

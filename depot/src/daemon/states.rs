@@ -158,7 +158,7 @@ impl BackupStore {
         let ours: Vec<StateName> = all.iter().map(|it| it.state).filter(|it| it.cluster == cluster).collect();
         let outdated = || ours.iter().take(ours.len().saturating_sub(BACKUPS_KEPT));
         let names: Vec<String> = outdated().map(ToString::to_string).collect();
-        let delayed = delay.map(|it| it.state_backups_to_keep(&names)).unwrap_or_default();
+        let delayed = delay.map_or_default(|it| it.state_backups_to_keep(&names));
         for old in outdated().filter(|it| !delayed.contains(&it.to_string())) {
             self.backend.drop_state(*old)?;
         }

@@ -72,7 +72,7 @@ impl Ledger {
 
     /// The files of a scope, with the times at which they were ordered.
     pub(super) fn ordered(&self, scope: Scope) -> BTreeMap<String, u64> {
-        self.0.get(&scope).map(|it| it.since_ms.clone()).unwrap_or_default()
+        self.0.get(&scope).map_or_default(|it| it.since_ms.clone())
     }
 
     /// Replaces the order of a scope. A file that it no longer names must wait again in full if it returns.

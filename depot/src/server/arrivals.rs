@@ -351,7 +351,7 @@ pub(super) fn check_manifest(
 
 /// Returns the total size of a source's packs, or 0 if they can't be listed. Uploads fail in that case anyway.
 pub(super) fn bytes_of(depot: &Depot) -> u64 {
-    depot.backend().list_packs().map(|packs| packs.items.iter().map(|pack| pack.bytes).sum()).unwrap_or_default()
+    depot.backend().list_packs().map_or_default(|packs| packs.items.iter().map(|pack| pack.bytes).sum())
 }
 
 /// Whether a manifest is stored. A stored manifest implies that all the files that its snapshot needs are stored too.

@@ -39,14 +39,14 @@ impl Capacity {
     /// Adds a pack's bytes to the usage if they fit, and returns whether they did.
     pub(super) fn reserve(&self, bytes: u64) -> bool {
         let add = |used: u64| used.checked_add(bytes).filter(|used| *used <= self.limit);
-        let fits = self.used.fetch_update(Relaxed, Relaxed, add).is_ok();
+        let fits = self.used.try_update(Relaxed, Relaxed, add).is_ok();
         self.set_refused(if fits { 0 } else { bytes });
         fits
     }
 
     /// Subtracts the bytes of deleted packs.
     pub(super) fn release(&self, bytes: u64) {
-        self.used.fetch_update(Relaxed, Relaxed, |used| Some(used.saturating_sub(bytes))).ok();
+        self.used.try_update(Relaxed, Relaxed, |used| Some(used.saturating_sub(bytes))).ok();
     }
 
     pub(super) fn set_refused(&self, bytes: u64) {

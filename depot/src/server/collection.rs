@@ -128,7 +128,7 @@ impl Collections {
 
     /// The collected snapshots that a recovered coordinator needs again.
     pub(super) fn retained_again(&self, source: SourceId) -> Sequences {
-        locked(&self.progress).get(&source).map(|it| it.retained_again.clone()).unwrap_or_default()
+        locked(&self.progress).get(&source).map_or_default(|it| it.retained_again.clone())
     }
 
     /// Whether this depot's whole copy of `source` may be removed: nobody is reading it, and no agent is adding to its

@@ -77,7 +77,7 @@ fn transient_faults_are_retried_and_no_data_is_lost() {
     // Truncated responses: a read returns all the bytes or an error.
     assert_eq!(proxy.set(&[rule("GET", ".pack", 1, Fault::CutAnswer(1 << 20))]), 1);
     let read = backend.read_pack(pack(1), 5, 3 << 20).unwrap();
-    assert!(bytes.get(5..5 + (3 << 20)) == Some(read.as_slice()));
+    assert_eq!(bytes.get(5..5 + (3 << 20)), Some(read.as_slice()));
     assert_eq!(proxy.set(&[rule("GET", ".pack", FOREVER, Fault::CutAnswer(1 << 10))]), 1);
     let cut = backend.read_pack(pack(1), 5, 3 << 20).unwrap_err();
     assert_eq!(cut.code(), Code::DepotUnreachable, "{cut:?}");

@@ -228,7 +228,7 @@ fn promise(base: &MemoryBase, digest: StateDigest) {
     let Some((key, value)) = notes(base) else { return };
     let Ok((position, rest)) = postcard::take_from_bytes::<(u64, u64)>(&value) else { return };
     let Ok((_, rest)) = postcard::take_from_bytes::<[u64; 4]>(rest) else { return };
-    let mut again = postcard::to_stdvec(&(position, lanes)).expect("numbers");
+    let mut again = postcard::to_vec(&(position, lanes)).expect("numbers");
     again.extend_from_slice(rest);
     let mut layer = Layer::default();
     layer.set(key, Some(again));

@@ -76,7 +76,7 @@ fn cluster(client: &Client, room: Option<&Room>) -> Result<Vec<Check>, Failure> 
     }
     let (mut unavailable, mut reachable) = (BTreeSet::new(), Vec::new());
     for (name, row) in sources.into_iter().filter(|(_, row)| !row.is_imported) {
-        let agent = row.facts.map(|facts| facts.agent).unwrap_or_default();
+        let agent = row.facts.map_or_default(|facts| facts.agent);
         // The timeout for an agent is spent once.
         let seen = if unavailable.contains(&agent) {
             Err(Failure::new(Code::AgentUnavailable, format!("the agent of {name} is not available")))

@@ -36,7 +36,7 @@ pub(super) struct OwnSource {
 pub(super) fn compare(room: &Room, coordinator: &mut Coordinator, is_replica: bool) -> Result<Vec<Check>, Failure> {
     let (mut own, active) = (Vec::new(), coordinator.sources()?);
     let keyring = room.depot().read_keyring();
-    let mut signers = keyring.ok().flatten().map(|it| Signers::of_keyring(&it).known).unwrap_or_default();
+    let mut signers = keyring.ok().flatten().map_or_default(|it| Signers::of_keyring(&it).known);
     for row in active.values() {
         let CatalogSource { id, name, signers: keys, snapshots, .. } = CatalogSource::read(coordinator, row)?;
         signers.insert(id, keys);

@@ -33,7 +33,7 @@ impl Host for ThisHost {
     }
 
     fn run_facts(&self, client: &Client, source: SourceId) -> Vec<(SnapshotId, RunFacts)> {
-        running_room(client).map(|room| room.runs_of(source)).unwrap_or_default()
+        running_room(client).map_or_default(|room| room.runs_of(source))
     }
 
     fn safety_copies(&self, client: &Client, is_exclusive: bool) -> Result<SafetyDirectory, Failure> {
@@ -49,7 +49,7 @@ impl Host for ThisHost {
     }
 
     fn further_stores(&self, client: &Client, jurisdiction: &str) -> u8 {
-        let stores = own_room(client).map(|root| FurtherStore::all(&root)).unwrap_or_default();
+        let stores = own_room(client).map_or_default(|root| FurtherStore::all(&root));
         u8::try_from(stores.iter().filter(|it| it.place.jurisdiction == jurisdiction).count()).unwrap_or(0)
     }
 

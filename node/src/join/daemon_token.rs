@@ -63,7 +63,7 @@ fn describe(client: &Client, text: &str, context: TokenContext<'_>) -> Result<In
     Ok(Invitation {
         name,
         is_renewal: !description.identity.is_empty() && host.is_some(),
-        site: host.map(|it| it.site).unwrap_or_default(),
+        site: host.map_or_default(|it| it.site),
         endpoints,
         tokens: [(role, text.to_owned())].into(),
         issuer: None,

@@ -121,7 +121,7 @@ impl Place {
             Self::File(file) => {
                 let what = || format!("{} can't be written", file.display());
                 let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(folder_of(file)).attempt(what)?);
-                let name = file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+                let name = file.file_name().map_or_default(|name| name.to_string_lossy().into_owned());
                 let mut out = DurableFile::create(&disk, &name).attempt(what)?;
                 carry(spool, |piece| out.write_all(piece).attempt(what))?;
                 out.commit().attempt(what)

@@ -36,7 +36,7 @@ impl CoordinatorView<'_> {
 impl Room {
     fn signers_in(&self, coordinator: &CoordinatorView<'_>) -> Result<Signers, Failure> {
         let keyring = self.depot().read_keyring().attempt(|| "can't read the room's keyring")?;
-        let mut known = keyring.as_ref().map(|keyring| Signers::of_keyring(keyring).known).unwrap_or_default();
+        let mut known = keyring.as_ref().map_or_default(|keyring| Signers::of_keyring(keyring).known);
         known.extend(coordinator.signers()?);
         Ok(Signers { known })
     }

@@ -128,7 +128,7 @@ impl Operators for Fake {
             }
             Step::Unknown => Err(failure(Class::Unknown, "unknown", "")),
             Step::NotLeader(leader) => {
-                let leader = leader.map(|number| number.to_string()).unwrap_or_default();
+                let leader = leader.map_or_default(|number| number.to_string());
                 Err(failure(Class::Retry, "not-leader", &leader))
             }
             Step::Busy => Err(failure(Class::Retry, "busy", "")),

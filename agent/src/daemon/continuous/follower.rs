@@ -174,7 +174,7 @@ impl<'a> Session<'a> {
                 let Some(gap) = self.follow(signals)? else { return Ok(()) };
                 // If this fails, it is repeated before the new slot is used.
                 let loss = gap.is_log_lost.then(|| self.note_loss(self.log().ok()?.as_ref()).ok()?).flatten();
-                let loss = loss.map(|it| format!(", and {}", it.describe(&self.source.name))).unwrap_or_default();
+                let loss = loss.map_or_default(|it| format!(", and {}", it.describe(&self.source.name)));
                 self.end(Gap { reason: format!("{}{loss}", gap.reason), ..gap })
             }
         }

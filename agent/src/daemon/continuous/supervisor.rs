@@ -167,7 +167,7 @@ impl Supervised {
         if self.policy.replace(policy.clone()).is_none() {
             self.enabled = Some(agent.machine().clock.monotonic());
             let saved = store(agent.context(), source).and_then(|store| store.read(RECOVERY).ok()?);
-            self.control.lock().recovery = saved.map(|(recovery, _)| recovery).unwrap_or_default();
+            self.control.lock().recovery = saved.map_or_default(|(recovery, _)| recovery);
         }
         let snapshots = agent.spool_of(source).attempt(|| what)?;
         let segments = if let Some((segments, _)) = &self.uploader {

@@ -27,7 +27,7 @@ pub(crate) fn machine_paths<'a>(files: impl Iterator<Item = &'a SourceFile>) -> 
 pub(crate) fn broken_links(documents: &[SourceFile], root: &Path) -> Vec<Finding> {
     let mut findings = Vec::new();
     for file in documents {
-        let dir = root.join(&file.path).parent().map(Path::to_path_buf).unwrap_or_default();
+        let dir = root.join(&file.path).parent().map_or_default(Path::to_path_buf);
         for (number, line) in numbered(&file.text) {
             for target in link_targets(line).filter(|target| !dir.join(target).exists()) {
                 findings

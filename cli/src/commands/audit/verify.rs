@@ -23,7 +23,7 @@ pub(super) fn run(options: &AuditVerify, app: &App) -> Result<Exit, Failure> {
     if let Some(placement) = &document.placement {
         app.output.result("This placement follows from it:");
         show_past(&app.output, placement);
-        let until = document.log_until.as_deref().map(time).unwrap_or_default();
+        let until = document.log_until.as_deref().map_or_default(time);
         app.output.result(format!("The log ends at {until}. The evidence says nothing about later changes."));
     }
     app.output.document(Schema::AuditVerified, &document);

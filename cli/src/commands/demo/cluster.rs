@@ -184,8 +184,7 @@ fn programs() -> Result<PathBuf, Failure> {
         name.and_then(|name| name.parse::<u32>().ok()).unwrap_or(0)
     };
     let mut folders: Vec<PathBuf> = std::fs::read_dir("/usr/lib/postgresql")
-        .map(|entries| entries.flatten().map(|entry| entry.path().join("bin")).collect())
-        .unwrap_or_default();
+        .map_or_default(|entries| entries.flatten().map(|entry| entry.path().join("bin")).collect());
     folders.sort_by_key(version);
     folders.extend(std::env::var_os("STRONGROOM_PG_BIN").map(PathBuf::from));
     folders.reverse();

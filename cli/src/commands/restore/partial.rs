@@ -111,7 +111,7 @@ fn show(options: &Restore, app: &App, subject: &Subject, plan: &Plan, asks: bool
     output.say(if let Some(restore) = subject.undoes {
         format!("Undo the restore {} into {target}:", text::short(restore))
     } else {
-        let taken = subject.taken.map(text::time).unwrap_or_default();
+        let taken = subject.taken.map_or_default(text::time);
         format!(
             "Restore from {} into {target}:",
             point::origin(source, subject.snapshot, &taken, subject.point.as_ref())

@@ -28,7 +28,7 @@ fn select(options: &Restore, app: &App, name: &str) -> Result<(String, Vec<(Stri
     let snapshot = recovery_sets::select(app, name, options.snapshot.as_deref().unwrap_or("latest"))?;
     let (id, taken, window) =
         (text::short(snapshot.id), text::time(snapshot.taken), crate::commands::set::window(&snapshot));
-    let member = |it: SetSnapshotMember| (it.source, it.snapshot.map(|id| id.to_string()).unwrap_or_default());
+    let member = |it: SetSnapshotMember| (it.source, it.snapshot.map_or_default(|id| id.to_string()));
     let members = snapshot.members.into_iter().map(member).collect();
     Ok((format!("Snapshot {id} of the recovery set {name}, taken {taken} within {window}."), members))
 }

@@ -157,7 +157,7 @@ pub(super) fn all(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
         let debt = Duration::from_millis(row.rpo_debt_ms).as_secs();
         let owes = if debt > 0 { text::rough(debt.saturating_mul(1_000)) } else { "-".to_owned() };
         let state = strongroom_operations::sources::state(row);
-        let next = line.start.map(text::time).unwrap_or_default();
+        let next = line.start.map_or_default(text::time);
         let rpo = if row.is_imported { "-".to_owned() } else { text::interval(row.rpo_ms / 1_000) };
         table.row([name(row), &rpo, &owes, state, &next]);
         schedules.push(ScheduleLine {
@@ -218,7 +218,7 @@ pub(super) fn next(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
     let mut table = Table::new(&["starts", "source", "why", "#missed"]);
     for line in &runs {
         let starts = line.start.map_or_else(|| "-".to_owned(), text::time);
-        let waits = line.position.map(|position| format!(" (queue position {position})")).unwrap_or_default();
+        let waits = line.position.map_or_default(|position| format!(" (queue position {position})"));
         let missed = if line.missed > 0 { text::count(line.missed) } else { String::new() };
         table.row([&starts, &line.name, &format!("{}{waits}", reason(&line.because)), &missed]);
     }

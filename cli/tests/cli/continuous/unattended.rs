@@ -19,7 +19,7 @@ mod slow {
     const DAY_US: i64 = 86_400_000_000;
 
     fn journal(it: &Continuous) -> Value {
-        it.run("status --json").documents().first().map(|it| it["sources"][0]["journal"].clone()).unwrap_or_default()
+        it.run("status --json").documents().first().map_or_default(|it| it["sources"][0]["journal"].clone())
     }
 
     fn time(value: &Value) -> Option<WallTime> {

@@ -82,7 +82,7 @@ fn a_host_that_returns_does_not_touch_its_further_store() {
     let (before, _returned) = (contents(&old.path("nas")), Running::again(&old));
     wait_for(&old, "the finding", || old.run(&["status"]).out.contains("has taken over"));
     old.run(&["backup", "cmdb", "--timeout", "5"]).ended_with(4);
-    assert!(contents(&old.path("nas")) == before);
+    assert_eq!(contents(&old.path("nas")), before);
 
     let _running = Running::up(&new);
     wait_for_copies(&new, 2, 2);

@@ -143,7 +143,12 @@ fn a_token_with_the_restrictions_of_cloudhsm_is_used() {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/testkit/standins/cloudhsm_standin.c");
     let module = host.place.path("cloudhsm.so");
     assert!(
-        Command::new("cc").args(["-shared", "-fPIC", source, "-ldl", "-o"]).arg(&module).status().unwrap().success()
+        Command::new("cc")
+            .args(["-std=gnu23", "-shared", "-fPIC", source, "-ldl", "-o"])
+            .arg(&module)
+            .status()
+            .unwrap()
+            .success()
     );
     host.back_up_in(&format!("--key-provider {}", url.replace(softhsm, module.to_str().unwrap())));
     host.run("key rotate").done();

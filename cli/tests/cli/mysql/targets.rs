@@ -113,7 +113,7 @@ fn slow_a_failed_restore_leaves_its_target_as_it_was() {
         );
         assert_eq!(server.query("copy", "SELECT name FROM site"), "north");
         protected.query("SET GLOBAL max_allowed_packet = 16777216");
-        assert!(before.0 == server.dump_lines("cmdb"));
+        assert_eq!(before.0, server.dump_lines("cmdb"));
         assert_prints(&protected.restore(&server.url("mysql"), &["--replace"]).ended_with(2), &["system database"]);
         assert_prints(&protected.restore("sqlite:copy.db", &[]), &["mysql"]);
     }

@@ -18,7 +18,7 @@ fn definitions(directory: &Path) -> BTreeSet<String> {
         for field in message.fields() {
             let (name, number, kind, cardinality) =
                 (field.full_name(), field.number(), field.kind(), field.cardinality());
-            let oneof = field.containing_oneof().map(|oneof| format!(" in {}", oneof.name())).unwrap_or_default();
+            let oneof = field.containing_oneof().map_or_default(|oneof| format!(" in {}", oneof.name()));
             lines.insert(format!("field {name} = {number}: {cardinality:?} {kind:?}{oneof}"));
         }
     }

@@ -30,7 +30,7 @@ fn all_programs_print_the_same_version_commit_and_feature_level() {
         git.arg("--git-dir").arg(repository).args(["cat-file", "commit", document["commit"].as_str().unwrap()]);
         Ran::from(git.output().unwrap()).done();
     }
-    let commit = document["commit"].as_str().map(|commit| format!("commit {commit}, ")).unwrap_or_default();
+    let commit = document["commit"].as_str().map_or_default(|commit| format!("commit {commit}, "));
     let expected = format!("{NUMBER} ({commit}feature level {level})\n");
     assert_eq!(place.run(&["version"]).done().out, format!("strongroom {expected}"));
     for name in ["strongroom", "strongroom-agent", "strongroom-depot", "strongroom-coordinator"] {

@@ -54,7 +54,7 @@ pub(super) fn requalified(sql: &[u8], from: &str, to: Option<&str>, is_own: &dyn
         }
         // If a table has the database's name, two parts may also be that table and a column.
         let names_table = before.is("from") || before.is("join") || after.first().is_some_and(|next| next.is("."));
-        let qualifier = to.map(|to| format!("{}.", quote::name(to))).unwrap_or_default();
+        let qualifier = to.map_or_default(|to| format!("{}.", quote::name(to)));
         (names_table || !is_own(from)).then(|| (database.start..dot.end(), qualifier))
     };
     replace(sql, (0..tokens.len()).filter_map(|at| edit(tokens.get(at..)?)))
@@ -68,16 +68,13 @@ pub(crate) fn definer(sql: &[u8]) -> Option<(Range<usize>, Account)> {
         [keyword, _, role, ..] => (keyword, role, None),
         _ => return None,
     };
-    let account = Account { user: user.text(), host: host.map(Token::text).unwrap_or_default() };
+    let account = Account { user: user.text(), host: host.map_or_default(Token::text) };
     Some((keyword.start..host.unwrap_or(user).end(), account))
 }
 
 /// A statement with another definer. Without one, the object belongs to the current login.
 pub(crate) fn with_definer(sql: &[u8], account: Option<&Account>) -> Vec<u8> {
-    replace(
-        sql,
-        definer(sql).map(|(clause, _)| (clause, account.map(|it| format!("DEFINER={it}")).unwrap_or_default())),
-    )
+    replace(sql, definer(sql).map(|(clause, _)| (clause, account.map_or_default(|it| format!("DEFINER={it}")))))
 }
 
 /// An event's statement with `DISABLE`; `None` if it is not enabled.

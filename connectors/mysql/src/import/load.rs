@@ -179,7 +179,7 @@ impl Loader {
         let Some((_, lost)) = reduced else { return Ok(Some(reason)) };
         for it in lost {
             let [part, reason] = [it.expected, it.reason].map(Option::unwrap_or_default);
-            let kept = it.found.map(|kept| format!("; it is {kept}")).unwrap_or_default();
+            let kept = it.found.map_or_default(|kept| format!("; it is {kept}"));
             self.findings.push(Caveat::NotCaptured.finding(it.object, format!("{part}, because: {reason}{kept}")));
         }
         Ok(None)

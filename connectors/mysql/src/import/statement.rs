@@ -54,8 +54,8 @@ impl Kind {
         if head.get(1).is_some_and(|it| it.is("REPLACE")) {
             head.remove(1);
         }
-        let word = |at: usize| head.get(at).map(|it| it.text().to_ascii_uppercase()).unwrap_or_default();
-        let name = |at: usize| head.get(at).map(Token::text).unwrap_or_default();
+        let word = |at: usize| head.get(at).map_or_default(|it| it.text().to_ascii_uppercase());
+        let name = |at: usize| head.get(at).map_or_default(Token::text);
         match (word(0).as_str(), word(1).as_str()) {
             // The client also accepts a name with a hyphen and no quotes.
             ("USE", _) => Self::Use(head.iter().skip(1).map(Token::text).collect()),

@@ -81,11 +81,7 @@ impl Transactions {
 
     /// The queries that must return no row before the transaction that has just ended is committed.
     pub(super) fn take_probes(&mut self) -> BTreeSet<String> {
-        self.open
-            .as_mut()
-            .filter(|open| open.has_ended)
-            .map(|open| std::mem::take(&mut open.probes))
-            .unwrap_or_default()
+        self.open.as_mut().filter(|open| open.has_ended).map_or_default(|open| std::mem::take(&mut open.probes))
     }
 
     /// Notes the position after an event, and commits a transaction that has ended there.

@@ -111,7 +111,7 @@ impl History {
         } else {
             "SELECT @@global.gtid_executed, @@global.server_uuid"
         })?;
-        let [executed, own_id] = [0, 1].map(|at| rows.first().map(|row| row.text(at)).unwrap_or_default());
+        let [executed, own_id] = [0, 1].map(|at| rows.first().map_or_default(|row| row.text(at)));
         Ok(Self { executed: GtidSet::parse(&executed), own_id })
     }
 

@@ -94,7 +94,7 @@ impl Channel {
         // MySQL has renamed the columns.
         let text = |name: &str| {
             let renamed = name.replace("Master", "Source").replace("Slave", "Replica");
-            row.position(&[name, &renamed]).map(|at| row.text(at)).unwrap_or_default()
+            row.position(&[name, &renamed]).map_or_default(|at| row.text(at))
         };
         let progress = |file: &str, offset: &str, gtids: &str| Progress {
             position: Position { file: text(file), offset: text(offset).parse().unwrap_or(u32::MAX) }.numbered(),

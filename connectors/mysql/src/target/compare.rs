@@ -150,7 +150,7 @@ fn attributes(sql: &str) -> [bool; ATTRIBUTES.len()] {
 
 fn engine(options: &str) -> String {
     let tokens = tokens(options.as_bytes());
-    find(&tokens, &["ENGINE", "="]).and_then(|at| tokens.get(at + 2)).map(crate::lexer::Token::text).unwrap_or_default()
+    find(&tokens, &["ENGINE", "="]).and_then(|at| tokens.get(at + 2)).map_or_default(crate::lexer::Token::text)
 }
 
 /// The tokens of a definition without what changes when the server parses its own output: parentheses, character set

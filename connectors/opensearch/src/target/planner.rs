@@ -228,5 +228,5 @@ impl Planner<'_> {
 /// The `-000017` at the end of a name, without which the server can't roll an index over.
 fn number_suffix(name: &str) -> String {
     let digits = name.rsplit_once('-').map(|(_, last)| last).filter(|last| last.parse::<u32>().is_ok());
-    digits.map(|digits| format!("-{digits}")).unwrap_or_default()
+    digits.map_or_default(|digits| format!("-{digits}"))
 }

@@ -45,7 +45,7 @@ pub(super) fn update(
 ) -> Result<Option<String>, SourceError> {
     let mut sets = Vec::with_capacity(columns.len());
     for column in columns {
-        let name = schema.column(*column).map(|column| quoted(&column.name)).unwrap_or_default();
+        let name = schema.column(*column).map_or_default(|column| quoted(&column.name));
         sets.push(format!("{name} = {}", cell_literal(schema, to, *column)?));
     }
     let keys = key_columns(schema);
@@ -64,7 +64,7 @@ pub(super) fn joined_update(
     updates: &[RowUpdate<'_>],
 ) -> Result<String, SourceError> {
     let (table, keys) = (table_of(&schema.name), key_columns(schema));
-    let names = keys.iter().chain(columns).map(|id| schema.column(*id).map(|it| quoted(&it.name)).unwrap_or_default());
+    let names = keys.iter().chain(columns).map(|id| schema.column(*id).map_or_default(|it| quoted(&it.name)));
     let typed: Vec<String> = names.clone().map(|name| format!("(NULL::{table}).{name}")).collect();
     let mut rows = vec![typed.join(", ")];
     for update in updates {

@@ -110,7 +110,7 @@ pub(super) fn confirmed(session: &mut Session, name: &str) -> Result<Position, S
     let mut attempts = 1;
     loop {
         let Some(row) = session.rows(STATE, &[(&name, Type::TEXT)])?.pop() else {
-            let advice = patroni_advice(session)?.map(|advice| format!(" ({advice})")).unwrap_or_default();
+            let advice = patroni_advice(session)?.map_or_default(|advice| format!(" ({advice})"));
             return Err(Gap::log_lost(format!("the replication slot does not exist{advice}")).into());
         };
         if let Some(reason) = session.cell::<Option<String>>(&row, 2)? {

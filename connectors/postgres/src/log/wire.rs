@@ -159,7 +159,7 @@ impl Drop for Wire {
 fn server_error(body: &ErrorResponseBody) -> WireError {
     let field = |kind: u8| {
         let found = body.fields().find(|field| Ok(field.type_() == kind)).ok().flatten();
-        found.map(|field| String::from_utf8_lossy(field.value_bytes()).into_owned()).unwrap_or_default()
+        found.map_or_default(|field| String::from_utf8_lossy(field.value_bytes()).into_owned())
     };
     WireError::Server { state: field(b'C'), message: field(b'M') }
 }

@@ -330,7 +330,7 @@ impl Comparer<'_> {
     /// The properties of a column's relation in the snapshot.
     fn relation(&self, column: &str) -> Properties {
         let relation = relation_of(column).and_then(|relation| self.expected.get(&format!("relation {relation}")));
-        relation.map(|definition| properties("relation", definition)).unwrap_or_default()
+        relation.map_or_default(|definition| properties("relation", definition))
     }
 
     /// The tables of a publication. Columns are listed by number, and dropped columns shift the numbers.

@@ -33,7 +33,7 @@ impl Entry {
     /// What it is and what it is called, for messages.
     pub(super) fn subject(&self) -> String {
         let kind = self.kind.to_lowercase();
-        let schema = self.schema.as_ref().map(|schema| format!("{schema}.")).unwrap_or_default();
+        let schema = self.schema.as_ref().map_or_default(|schema| format!("{schema}."));
         match (self.kind.as_str(), self.name.split_once(' ')) {
             ("CONSTRAINT" | "FK CONSTRAINT" | "CHECK CONSTRAINT", Some((table, name))) => {
                 format!("constraint {name} on {schema}{table}")
@@ -49,7 +49,7 @@ impl Entry {
                 format!("{kind} on {}{name}", of.to_lowercase())
             }
             ("DEFAULT ACL", _) => {
-                let place = self.schema.as_ref().map(|schema| format!(" in {schema}")).unwrap_or_default();
+                let place = self.schema.as_ref().map_or_default(|schema| format!(" in {schema}"));
                 format!("{}{place}", self.name.to_lowercase())
             }
             ("USER MAPPING", _) => format!("{kind} {}", self.name.trim_start_matches("USER MAPPING ")),

@@ -57,7 +57,7 @@ pub(super) fn create_statement(name: &str, like: &Database, version: i32) -> Str
         _ if version < 15 => String::new(),
         ("i", Some(locale)) => {
             let rules = like.icu_rules.as_ref().filter(|_| version >= 16);
-            let rules = rules.map(|rules| format!(" ICU_RULES {}", literal(rules))).unwrap_or_default();
+            let rules = rules.map_or_default(|rules| format!(" ICU_RULES {}", literal(rules)));
             format!(" LOCALE_PROVIDER icu ICU_LOCALE {}{rules}", literal(locale))
         }
         ("b", Some(locale)) => format!(" LOCALE_PROVIDER builtin BUILTIN_LOCALE {}", literal(locale)),

@@ -27,7 +27,7 @@ pub(super) fn put_numeric(text: &str, out: &mut Vec<u8>) -> Option<()> {
     }
     let shown = u16::try_from(decimals.len()).ok()?;
     let ahead = (GROUP - whole.len() % GROUP) % GROUP;
-    let padded = format!("{}{whole}{decimals}", &"000".get(..ahead)?);
+    let padded = format!("{}{whole}{decimals}", "000".get(..ahead)?);
     let mut groups: Vec<i16> = padded.as_bytes().chunks(GROUP).map(group).collect();
     let mut weight = i16::try_from((ahead + whole.len()) / GROUP).ok()? - 1;
     let leading = groups.iter().take_while(|group| **group == 0).count();

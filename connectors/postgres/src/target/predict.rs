@@ -119,7 +119,7 @@ pub(super) fn misplaced_extensions(plan: &mut Plan) -> Result<Vec<Finding>, Sour
     for row in plan.session.rows(installed, &[])? {
         let (name, schema) = (plan.session.text(&row, 0)?, plan.session.text(&row, 1)?);
         let entry = plan.contents.entries().find(|entry| entry.kind == "EXTENSION" && entry.name == name);
-        let all = entry.map(|entry| tokens(&entry.body)).unwrap_or_default();
+        let all = entry.map_or_default(|entry| tokens(&entry.body));
         let wanted = all.iter().skip_while(|token| !token.is("SCHEMA")).nth(1).map(Token::name);
         if let Some(wanted) = wanted.filter(|wanted| *wanted != schema) {
             let message = format!(

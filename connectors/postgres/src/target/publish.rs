@@ -102,7 +102,7 @@ pub(super) fn publish(load: PostgresLoad) -> Result<Vec<Finding>, SourceError> {
     let Place::Staging { name, kept } = place else { return Ok(Vec::new()) };
     let swapped = maintenance(&target).and_then(|mut session| {
         swap(&mut session, &target, &name, kept.as_deref())?;
-        Ok(kept.as_ref().map(|kept| slot::remove_replaced(&mut session, kept)).unwrap_or_default())
+        Ok(kept.as_ref().map_or_default(|kept| slot::remove_replaced(&mut session, kept)))
     });
     let slots = swapped.map_err(|error| {
         let renames = renames(&target, &name, kept.as_deref());
@@ -126,7 +126,7 @@ pub(super) fn set_aside(load: PostgresLoad) -> Result<SetAside, SourceError> {
 /// The transaction that gives `staging` the target's name.
 fn renames(target: &Endpoint, staging: &str, kept: Option<&str>) -> String {
     let name = quoted(target.database());
-    let away = kept.map(|kept| format!(" ALTER DATABASE {name} RENAME TO {};", quoted(kept))).unwrap_or_default();
+    let away = kept.map_or_default(|kept| format!(" ALTER DATABASE {name} RENAME TO {};", quoted(kept)));
     format!("BEGIN;{away} ALTER DATABASE {} RENAME TO {name}; COMMIT;", quoted(staging))
 }
 

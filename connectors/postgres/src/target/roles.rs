@@ -129,7 +129,7 @@ pub(super) fn named_roles(contents: &Contents, options: RestoreOptions) -> (BTre
     let (mut owners, mut named) = (BTreeSet::new(), BTreeSet::new());
     for entry in contents.entries() {
         let (sql, owner) = entry.split_owner();
-        let owner = owner.filter(|_| !options.no_owner).map(tokens).unwrap_or_default();
+        let owner = owner.filter(|_| !options.no_owner).map_or_default(tokens);
         owners.extend(owner.iter().nth_back(1).map(|role| role.name().into_owned()));
         let names_roles = match entry.kind.as_str() {
             "ACL" | "DEFAULT ACL" => !options.no_privileges,

@@ -117,7 +117,7 @@ pub(super) fn column_list(class: &ClassSchema) -> String {
 
 fn statements(class: &ClassSchema, name: &str, is_fresh: bool) -> Statements {
     let freeze = if is_fresh { ", FREEZE" } else { "" };
-    let encoding = raw_encoding(class).map(|encoding| format!(", ENCODING {}", literal(encoding))).unwrap_or_default();
+    let encoding = raw_encoding(class).map_or_default(|encoding| format!(", ENCODING {}", literal(encoding)));
     let list = column_list(class);
     let statement = |format: &str| format!("COPY {name}{list} FROM STDIN WITH (FORMAT {format}{freeze}{encoding})");
     Statements { text: statement("text"), binary: statement("binary") }

@@ -140,7 +140,7 @@ impl<'a> Object<'a> {
     fn statements(&self, default_grantees: &str) -> (Statement, Option<Statement>) {
         let (body, owner) = self.entry.split_owner();
         let place = self.entry.settings.iter().find_map(|it| tablespace(it));
-        let place = place.map(|it| format!("SET default_tablespace = {}; ", quoted(&it))).unwrap_or_default();
+        let place = place.map_or_default(|it| format!("SET default_tablespace = {}; ", quoted(&it)));
         let subject = self.entry.subject();
         let mut sql = format!("{place}{body}");
         if !default_grantees.is_empty() && ["TABLE", "SEQUENCE"].contains(&self.kind()) {

@@ -109,7 +109,7 @@ pub(super) fn add_details(rows: &Rows, selected: Vec<SourceMetrics>, now: Observ
         let row = query::source(rows, &it.source).ok().flatten()?;
         let site = query::agent(rows, &row.facts.agent).ok().flatten().map(|agent| agent.site);
         let region = site.as_ref().and_then(|site| query::site(rows, site).ok().flatten()).map(|site| site.region);
-        let [site, region] = [site, region].map(|name| name.map(|name| name.to_string()).unwrap_or_default());
+        let [site, region] = [site, region].map(|name| name.map_or_default(|name| name.to_string()));
         let newest = it.last_success.and_then(|_| query::snapshots(rows, it.source, None, 1).ok()?.rows.pop());
         let holders = newest.and_then(|(id, newest)| snapshot_holders(rows, &id, &newest).ok());
         let reachable = holders.map(|all| all.iter().filter(|depot| depots.of(depot).is_reachable()).count() as u64);

@@ -156,7 +156,7 @@ impl Renewal<'_> {
     /// Writes a renewed root certificate into the root key file. If the write fails, the next `issuer renew` renews the
     /// certificate again.
     fn save_root(&self, path: &Path) -> Option<String> {
-        let root = Some(&self.renewer.root).filter(|_| self.renewer.is_root_renewed)?;
+        let root = self.renewer.is_root_renewed.then_some(&self.renewer.root)?;
         let until = date(root.validity().not_after().0);
         if self.is_plan {
             return Some(format!("Would renew the root certificate until {until}."));

@@ -110,7 +110,7 @@ pub(super) fn standing(rows: &Rows, origin: String) -> Result<AuditStanding, Fai
     Ok(AuditStanding {
         origin,
         keys: keys.iter().map(|row| row.key.to_string()).collect(),
-        checkpoint: newest(rows)?.map(|checkpoint| checkpoint.to_string()).unwrap_or_default(),
+        checkpoint: newest(rows)?.map_or_default(|checkpoint| checkpoint.to_string()),
         events: audit::head(rows).map_err(|error| unreadable(&error))?.size.0,
     })
 }

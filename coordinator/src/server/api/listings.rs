@@ -151,7 +151,7 @@ pub(super) fn details(rows: &Rows, source: &str, now: &Moment) -> Result<SourceD
     let id = source_of(rows, source)?;
     let read = || {
         let Some(row) = query::source(rows, &id)? else { return Ok(None) };
-        let contract = query::contract(rows, &id)?.map(|contract| contract.as_bytes().to_vec()).unwrap_or_default();
+        let contract = query::contract(rows, &id)?.map_or_default(|contract| contract.as_bytes().to_vec());
         Ok(Some(SourceDetails { row: Some(source_row::source(rows, id, &row, now)?), contract, now_ms: now.ms }))
     };
     read().map_err(|error: Unreadable| unreadable(&error))?.ok_or_else(no_source)

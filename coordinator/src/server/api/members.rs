@@ -65,10 +65,10 @@ pub(super) fn status(member: &Member) -> StatusReply {
         MemberStatus {
             member: id.to_string(),
             part: part.to_owned(),
-            name: details.map(|it| it.name.to_string()).unwrap_or_default(),
-            region: details.map(|it| it.region.to_string()).unwrap_or_default(),
-            peer_address: details.map(|it| it.peer_address.to_string()).unwrap_or_default(),
-            api_address: details.map(|it| it.api_address.to_string()).unwrap_or_default(),
+            name: details.map_or_default(|it| it.name.to_string()),
+            region: details.map_or_default(|it| it.region.to_string()),
+            peer_address: details.map_or_default(|it| it.peer_address.to_string()),
+            api_address: details.map_or_default(|it| it.api_address.to_string()),
             matched: progress.iter().find(|it| it.member == id).map_or(0, |it| it.matched.0),
         }
     });
@@ -113,7 +113,7 @@ pub(super) fn standing(standing: RaftStatus) -> StandingMessage {
     StandingMessage {
         role: role.to_owned(),
         term: standing.term.0,
-        leader: standing.leader.map(|id| id.to_string()).unwrap_or_default(),
+        leader: standing.leader.map_or_default(|id| id.to_string()),
         committed: standing.committed.0,
         last: standing.last.0,
     }

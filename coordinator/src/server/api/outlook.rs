@@ -145,7 +145,7 @@ impl Selection {
                 let views: Vec<_> =
                     forecast.views.range((from, Bound::Unbounded)).map(|(_, view)| view).take(*limit).collect();
                 let last = views.last().filter(|_| views.len() == *limit);
-                let next = last.map(|view| view.source.to_string()).unwrap_or_default();
+                let next = last.map_or_default(|view| view.source.to_string());
                 (views, next)
             }
         }

@@ -56,7 +56,7 @@ pub(super) fn summary(rows: &Rows, source: SourceId, now: Now) -> Result<Option<
     let (stored_bytes, quota_bytes) = retention::usage(rows, source)?;
     let mut summary = RetentionSummary {
         is_active: state.is_active,
-        pause: state.pause.map(|pause| pause.to_string()).unwrap_or_default(),
+        pause: state.pause.map_or_default(|pause| pause.to_string()),
         has_erasures: !erasures::list(rows, source)?.is_empty(),
         has_tombstones: state.deletions.version > 0,
         holds: u32::try_from(state.holds.len()).unwrap_or(u32::MAX),

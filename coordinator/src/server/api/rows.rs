@@ -63,7 +63,7 @@ pub(super) fn site(name: &Name, row: &SiteRow) -> wire::SiteRow {
 }
 
 pub(super) fn token(token: TokenId, row: &TokenView, now_ms: u64) -> wire::TokenRow {
-    let text = |name: &Option<Name>| name.as_ref().map(ToString::to_string).unwrap_or_default();
+    let text = |name: &Option<Name>| name.as_ref().map_or_default(ToString::to_string);
     wire::TokenRow {
         token: token.to_string(),
         role: words::join_role_word(row.terms.role).to_owned(),
@@ -85,7 +85,7 @@ pub(super) fn agent(agent: &AgentId, row: &AgentRow) -> wire::AgentRow {
         identity: row.subject.to_string(),
         state: words::agent_state_word(row.state).to_owned(),
         sources: row.sources,
-        version: report.map(|it| it.version.to_string()).unwrap_or_default(),
+        version: report.map_or_default(|it| it.version.to_string()),
         boot: report.map_or(0, |it| it.boot),
         reported_ms: report.map_or(0, |it| it.at_ms),
     }
@@ -215,7 +215,7 @@ pub(super) fn run(rows: &Rows, run: &RunId, row: &RunRow) -> wire::RunRow {
         finished_wall_us: row.finished_ms.filter(|_| snapshot.is_none()).and_then(|ms| Some(wall_time_at(rows, ms)?.0)),
         bytes: row.bytes,
         records: row.records,
-        snapshot: snapshot.map(|id| id.to_string()).unwrap_or_default(),
+        snapshot: snapshot.map_or_default(|id| id.to_string()),
         comparison: snapshot.and_then(assessed).unwrap_or_default(),
         failure,
     }

@@ -42,7 +42,7 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
     let schedule = query::schedule(rows, &id)?.unwrap_or_default();
     let ages = SnapshotAges::read(rows, id, now)?;
     let rpo_ms = row.terms.rpo_s.saturating_mul(1_000);
-    let run = |run: Option<RunId>| run.map(|run| run.to_string()).unwrap_or_default();
+    let run = |run: Option<RunId>| run.map_or_default(|run| run.to_string());
     let placement = Placement::read(rows, id, row, &now.depots)?;
     let (possible, available) = (placement.possible(), placement.available());
     let contract = query::contract(rows, &id)?;
@@ -161,7 +161,7 @@ fn moves(rows: &Rows, id: SourceId, now_ms: u64) -> Result<wire::SourceRow, Unre
     Ok(wire::SourceRow {
         source: id.to_string(),
         former_signers: former_signers.iter().map(|key| key.as_bytes().to_vec()).collect(),
-        former_agent: former_agent.map(|agent| agent.to_string()).unwrap_or_default(),
+        former_agent: former_agent.map_or_default(|agent| agent.to_string()),
         move_state: current.map(state),
         ..wire::SourceRow::default()
     })

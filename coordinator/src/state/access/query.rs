@@ -64,7 +64,7 @@ pub(crate) fn document(rows: &Rows, caller: &Subject, state: AccessState) -> Res
 /// Whether an operator must present a one-time password before the next change or restore.
 pub fn needs_totp(rows: &Rows, subject: &Subject, cluster_ms: u64, wall: WallTime) -> Result<bool, Unreadable> {
     let Some(settings) = rows.get::<AccessSettings>(&())? else { return Ok(false) };
-    let roles = query::operator_of(rows, subject)?.map(|(_, row)| row.roles).unwrap_or_default();
+    let roles = query::operator_of(rows, subject)?.map_or_default(|(_, row)| row.roles);
     Ok(roles.iter().any(|role| settings.totp_roles.contains(role.name()))
         && !rows.get::<Authenticators>(subject)?.is_some_and(|it| it.is_verified(cluster_ms, wall)))
 }

@@ -29,7 +29,7 @@ pub struct ReportIncident {
 impl Effect for ReportIncident {
     fn audited(&self) -> Option<Audited> {
         let Self { kind, suspect, source, reason, times } = self;
-        let about = source.map(|source| format!(" for source {source}")).unwrap_or_default();
+        let about = source.map_or_default(|source| format!(" for source {source}"));
         let object = format!("{} by {suspect}{about}: {reason} ({times})", kind.word());
         Some(Audited { action: "incident.report", object })
     }

@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn bytes_of_the_wrong_length_are_not_decoded() {
         for (len, fits) in [(31, false), (32, true), (64, false), (65, true)] {
-            let bytes = postcard::to_stdvec(&vec![7_u8; len]).unwrap();
+            let bytes = postcard::to_vec(&vec![7_u8; len]).unwrap();
             assert_eq!(postcard::from_bytes::<PublicKey>(&bytes).is_ok(), fits, "{len} bytes");
         }
     }

@@ -26,7 +26,7 @@ impl StateDigest {
     /// The digest as bytes, for transmission and display.
     pub fn to_bytes(self) -> [u8; 32] {
         let mut bytes = [0; 32];
-        for (place, lane) in bytes.chunks_exact_mut(8).zip(self.0) {
+        for (place, lane) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(self.0) {
             place.copy_from_slice(&lane.to_be_bytes());
         }
         bytes

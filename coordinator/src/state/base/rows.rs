@@ -143,7 +143,7 @@ impl Rows {
         value: &T::Value,
     ) -> Result<(), Unreadable> {
         debug_assert!(!is_digested::<T>(), "only the machine's own notes stay out of the digest");
-        let bytes = postcard::to_stdvec(value).map_err(|_| Unreadable::Malformed { table: T::TAG })?;
+        let bytes = postcard::to_vec(value).map_err(|_| Unreadable::Malformed { table: T::TAG })?;
         self.overlay.set(row_key::<T>(key), Some(bytes));
         Ok(())
     }
@@ -271,7 +271,7 @@ impl Change<'_> {
 
     /// Sets a row.
     pub fn put<T: Table>(&mut self, key: &T::Key, value: &T::Value) -> Result<(), Unreadable> {
-        let bytes = postcard::to_stdvec(value).map_err(|_| Unreadable::Malformed { table: T::TAG })?;
+        let bytes = postcard::to_vec(value).map_err(|_| Unreadable::Malformed { table: T::TAG })?;
         self.writes.insert(row_key::<T>(key), Some(bytes));
         Ok(())
     }

@@ -30,7 +30,7 @@ pub(crate) fn count_lost(rows: &Rows, source: SourceId) -> Result<u64, Unreadabl
         return Ok(0);
     }
     let retained = uncollected(rows, source)?.without(&tombstones(rows, source)?.forgotten);
-    let chains = rows.get::<Tracked>(&source)?.map(|it| it.chains).unwrap_or_default();
+    let chains = rows.get::<Tracked>(&source)?.map_or_default(|it| it.chains);
     let (mut lost, mut next) = (0, retained.last());
     while let Some(sequence) = next {
         let has_copy = sequence <= chains.known && !confirmed(rows, source, sequence)?.is_empty();

@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn a_document_round_trips() {
         let document = BackupPolicyDocument::decode(PLAIN.as_bytes()).unwrap();
-        let bytes = postcard::to_stdvec(&document).unwrap();
+        let bytes = postcard::to_vec(&document).unwrap();
         assert_eq!(postcard::from_bytes::<BackupPolicyDocument>(&bytes).unwrap(), document);
         let written = BackupPolicyDocument::new(document.contract().clone()).unwrap();
         assert_eq!(BackupPolicyDocument::decode(written.as_bytes()).unwrap(), written);
@@ -197,7 +197,7 @@ mod tests {
         let behind = format!("{PLAIN} 1");
         let twice = PLAIN.replacen('{', "{\"rpo_s\": 60,", 1);
         for text in ["", "{}", "null", &unknown, &country, &long, &behind, &twice] {
-            let bytes = postcard::to_stdvec(text.as_bytes()).unwrap();
+            let bytes = postcard::to_vec(text.as_bytes()).unwrap();
             assert!(postcard::from_bytes::<BackupPolicyDocument>(&bytes).is_err(), "{text}");
         }
     }

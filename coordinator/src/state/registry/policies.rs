@@ -40,7 +40,7 @@ impl Effect for ChangeResidency {
             Change::RemoveDefault(scope) => ("policy.default", format!("remove {scope}")),
             Change::Lock { source, lock, .. } => {
                 let version = lock.contents().map_or(0, |lock| lock.version);
-                let key = lock.key_id().map(|id| id.to_string()).unwrap_or_default();
+                let key = lock.key_id().map_or_default(|id| id.to_string());
                 ("policy.lock", format!("{source} version={version} key={key}"))
             }
             Change::CrossEnvironment { source, snapshot, from, to } => {
@@ -112,7 +112,7 @@ impl Effect for ReportPolicy {
         let Self { source, host, report } = *self;
         cx.need::<Sources>(&source, ResourceKind::Source)?;
         let mut reports = cx.change.get::<PolicyReports>(&source)?.unwrap_or_default();
-        let before = reports.extract_if(.., |(by, _)| *by == host).last().map(|(_, it)| it).unwrap_or_default();
+        let before = reports.extract_if(.., |(by, _)| *by == host).last().map_or_default(|(_, it)| it);
         if let Some(fault) = report.rejected.filter(|_| report.rejected != before.rejected) {
             cx.audit(("policy.refuse", format!("{source} by {host}: {fault}")));
         }

@@ -134,7 +134,7 @@ impl Effect for MoveSource {
             MoveStep::Adopt { .. } => ("move.adopt", format!("{source} by {to}")),
             MoveStep::Finish { name, is_failover, recovery } => (
                 if *is_failover { "failover.finish" } else { "move.finish" },
-                format!("{name}{}", recovery.as_ref().map(measured).unwrap_or_default()),
+                format!("{name}{}", recovery.as_ref().map_or_default(measured)),
             ),
             MoveStep::Cancel => ("move.cancel", source.to_string()),
         };

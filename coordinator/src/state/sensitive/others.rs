@@ -25,8 +25,7 @@ pub(super) fn describe(cx: &Context<'_>, command: &Command) -> Result<String, Fa
     Ok(match command {
         Command::SetContract(it) => {
             let before = cx.change.get::<Contracts>(&it.source)?;
-            let changes =
-                before.map(|before| differences(before.contract(), it.contract.contract())).unwrap_or_default();
+            let changes = before.map_or_default(|before| differences(before.contract(), it.contract.contract()));
             format!("change the policy of {source}: {}", changes.join("; "))
         }
         Command::MintToken(it) => {
@@ -59,7 +58,7 @@ pub(super) fn describe(cx: &Context<'_>, command: &Command) -> Result<String, Fa
             format!("resume the paused deletions of {source}")
         }
         Command::ChangeResidency(ChangeResidency(Residency::Lock { lock, .. })) => {
-            let key = lock.key_id().map(|id| id.to_string()).unwrap_or_default();
+            let key = lock.key_id().map_or_default(|id| id.to_string());
             format!("replace the key of the policy lock of {source} with {key}")
         }
         Command::ChangeKeys(ChangeKeys(KeyChange::Publish(document))) => {

@@ -85,7 +85,7 @@ fn denial_is_refused_when_the_list_is_full() {
     let mut layer = crate::state::Layer::default();
     let mut key = vec![<Counters as crate::state::Table>::TAG];
     crate::state::Key::encode(&Counter::Denials, &mut key);
-    layer.set(key, Some(postcard::to_stdvec(&DENIALS_MAX).unwrap()));
+    layer.set(key, Some(postcard::to_vec(&DENIALS_MAX).unwrap()));
     world.base.flush(&layer);
     world.machine = Machine::open(std::sync::Arc::<MemoryBase>::clone(&world.base)).unwrap();
     assert_eq!(world.ask(identity("agent", 2)), Outcome::Rejected(Refusal::DenyListFull));

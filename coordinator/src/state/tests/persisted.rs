@@ -60,7 +60,7 @@ fn outcome_encoding_is_stable() {
         Outcome::Rejected(Refusal::IdentityTaken),
         Outcome::Rejected(Refusal::Incomplete),
     ];
-    let written: Vec<String> = outcomes.iter().map(|each| hex::encode(postcard::to_stdvec(each).unwrap())).collect();
+    let written: Vec<String> = outcomes.iter().map(|each| hex::encode(postcard::to_vec(each).unwrap())).collect();
     assert_eq!(written, ["0000", "0001ac02", "000201", "000301", "0100", "01080f", "0124", "0127"]);
 }
 
@@ -76,7 +76,7 @@ fn request_encoding_round_trips() {
 #[test]
 fn id_is_raw_bytes_in_the_log_and_hexadecimal_in_json() {
     let id = ClientSession([0xab; 16]);
-    assert_eq!(postcard::to_stdvec(&id).unwrap(), [0xab; 16]);
+    assert_eq!(postcard::to_vec(&id).unwrap(), [0xab; 16]);
     assert_eq!(postcard::from_bytes::<ClientSession>(&[0xab; 16]).unwrap(), id);
     let text = serde_json::to_string(&id).unwrap();
     assert_eq!(text, format!("\"{}\"", "ab".repeat(16)));
@@ -89,7 +89,7 @@ fn registration_reveals_neither_a_sources_address_nor_its_contents() {
     let Some(Command::RegisterSource(RegisterSource { source, facts, contract })) = registered else {
         panic!("no sample of a registration");
     };
-    let mut bytes = postcard::to_stdvec(&(source, facts.clone(), contract.clone())).unwrap();
+    let mut bytes = postcard::to_vec(&(source, facts.clone(), contract.clone())).unwrap();
     let texts = [facts.name.as_str().as_bytes(), contract.as_bytes()];
     for text in texts {
         let place = bytes.windows(text.len()).position(|window| window == text).unwrap();

@@ -65,7 +65,7 @@ fn with_denials(world: &mut World, count: u64) {
     let mut layer = Layer::default();
     let mut key = vec![<Counters as crate::state::Table>::TAG];
     crate::state::Key::encode(&Counter::Denials, &mut key);
-    layer.set(key, Some(postcard::to_stdvec(&count).unwrap()));
+    layer.set(key, Some(postcard::to_vec(&count).unwrap()));
     world.base.flush(&layer);
     world.machine = Machine::open(std::sync::Arc::<MemoryBase>::clone(&world.base)).unwrap();
 }

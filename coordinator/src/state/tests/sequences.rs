@@ -302,8 +302,9 @@ fn check_protection(world: &World, source: SourceId, before: &BTreeMap<SnapshotI
 fn steps(number: u8, count: usize) -> Vec<Seed> {
     let mut bytes = vec![0; count * 5];
     blake3::Hasher::new().update(&[number]).finalize_xof().fill(&mut bytes);
-    let step = |five: &[u8]| Seed { kind: five[0], a: five[1], b: five[2], ms: u16::from_be_bytes([five[3], five[4]]) };
-    bytes.chunks_exact(5).map(step).collect()
+    let step =
+        |five: &[u8; 5]| Seed { kind: five[0], a: five[1], b: five[2], ms: u16::from_be_bytes([five[3], five[4]]) };
+    bytes.as_chunks::<5>().0.iter().map(step).collect()
 }
 
 #[test]

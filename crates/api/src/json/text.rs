@@ -56,7 +56,7 @@ impl<'t> JsonText<'t> {
     /// A member of an object; `null` if there is none.
     #[must_use]
     pub fn get(self, name: &str) -> Self {
-        self.members().find(|(own, _)| own == name).map(|(_, value)| value).unwrap_or_default()
+        self.members().find(|(own, _)| own == name).map_or_default(|(_, value)| value)
     }
 
     /// The items of an array, none for `null`, and any other value as the only item.

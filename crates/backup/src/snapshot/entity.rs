@@ -94,7 +94,7 @@ where
     pub fn new(view: &'v SnapshotView<'_, S>, profile: Option<&Profile>) -> Self {
         let classes = view.classes().map(|class| (class.name(), class)).collect();
         let mut this = Self { classes, roots: BTreeMap::new(), links: Vec::new() };
-        let rules = profile.map(|profile| profile.entities.as_slice()).unwrap_or_default();
+        let rules = profile.map_or_default(|profile| profile.entities.as_slice());
         for (name, class) in &this.classes {
             let Some((rule, it)) = rules.iter().enumerate().find(|(_, it)| names_class(&it.class, name)) else {
                 continue;

@@ -156,7 +156,7 @@ impl NameColumns {
             shown.extend(searched.first().cloned());
         }
         searched.extend(shown.iter().cloned());
-        let rule = profile.map(|profile| RecordRule::of(&profile.records, &schema.name)).unwrap_or_default();
+        let rule = profile.map_or_default(|profile| RecordRule::of(&profile.records, &schema.name));
         let further = rule.search.iter().filter_map(|name| schema.column_ignoring_case(name));
         let secondary: Vec<Column> =
             further.filter(|it| !facts.secret.contains(&it.name) && !searched.contains(it)).cloned().collect();

@@ -149,7 +149,7 @@ pub(crate) fn recognition(profile: Option<&Profile>, classes: &[SourceClass]) ->
     const NAMED_MAX: usize = 12;
     let mut columns = Vec::new();
     for schema in classes.iter().map(|it| &it.schema) {
-        let secrets = ClassSecrets::new(profile.map(std::slice::from_ref).unwrap_or_default(), &schema.name);
+        let secrets = ClassSecrets::new(profile.map_or_default(std::slice::from_ref), &schema.name);
         columns.extend(secrets.recognised(schema).map(|name| format!("{}.{name}", schema.name)));
     }
     let more =

@@ -88,7 +88,7 @@ impl SpillArea {
     /// Asks for memory for a run that need not be spilled.
     pub(crate) fn keep(&self, bytes: usize) -> bool {
         let fits = |kept: usize| kept.checked_add(bytes).filter(|sum| *sum <= self.memory.kept_bytes);
-        self.kept.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_ok()
+        self.kept.try_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_ok()
     }
 
     /// Gives memory back that [`Self::keep`] gave.

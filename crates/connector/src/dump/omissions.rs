@@ -36,7 +36,7 @@ impl Omissions {
 
     /// The error for a statement that can't be skipped. It names the skipped extensions, which may be the cause.
     pub fn failure(&self, line: u64, reason: &str) -> SourceError {
-        let skipped = self.list("extensions").map(|it| format!(". Skipped extensions: {it}")).unwrap_or_default();
+        let skipped = self.list("extensions").map_or_default(|it| format!(". Skipped extensions: {it}"));
         SourceError::engine(Code::DumpUnusable, format!("the statement in line {line}"), format!("{reason}{skipped}"))
     }
 }

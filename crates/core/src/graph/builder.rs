@@ -230,7 +230,7 @@ impl<'r> GraphBuilder<'r> {
 
     fn registered_types(&mut self) -> TypeMap {
         let mut map = TypeMap::default();
-        let found = self.registry.as_ref().map(|registry| registry.types.clone()).unwrap_or_default();
+        let found = self.registry.as_ref().map_or_default(|registry| registry.types.clone());
         for (key_value, names, class) in found {
             let overridden = self.rules.types.as_ref().and_then(|rule| rule.overrides.get(&names));
             let lead = self.lead(overridden.unwrap_or(&class));
@@ -262,7 +262,7 @@ impl<'r> GraphBuilder<'r> {
             put(name, lead.clone());
             put(&format!("{schema}.\"{table}\""), lead);
         }
-        let overrides = self.rules.types.as_ref().map(|rule| rule.overrides.clone()).unwrap_or_default();
+        let overrides = self.rules.types.as_ref().map_or_default(|rule| rule.overrides.clone());
         for (value, class) in &overrides {
             let lead = self.lead(class);
             put(value, lead);

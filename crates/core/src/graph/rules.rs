@@ -119,7 +119,7 @@ pub struct TypeRegistryRule {
 impl TypeRegistryRule {
     /// The columns that appear in the class name template; empty if the template is invalid.
     pub fn naming_columns(&self) -> Vec<String> {
-        Template::parse(&self.name).map(|name| name.placeholders().map(str::to_owned).collect()).unwrap_or_default()
+        Template::parse(&self.name).map_or_default(|name| name.placeholders().map(str::to_owned).collect())
     }
 }
 

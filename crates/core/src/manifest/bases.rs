@@ -52,7 +52,7 @@ pub(super) struct NextBody<'a> {
 impl ManifestBases {
     /// Serialises the base manifests in the format that [`Self::decode`] reads.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = self.newest.map(|(hash, root)| [hash.0, root.0].concat()).unwrap_or_default();
+        let mut out = self.newest.map_or_default(|(hash, root)| [hash.0, root.0].concat());
         for base in &self.stack {
             put_varint(&mut out, base.sequence);
             out.extend_from_slice(&base.hash.0);

@@ -178,7 +178,7 @@ impl ManifestHead {
     /// The ascending sequence numbers of the earlier manifests that are needed to decompress this manifest's body. They
     /// belong to the same chain as this manifest.
     pub fn bases(&self) -> &[u64] {
-        self.delta.as_ref().map(|delta| delta.bases.as_slice()).unwrap_or_default()
+        self.delta.as_ref().map_or_default(|delta| delta.bases.as_slice())
     }
 
     /// The number of captured classes.

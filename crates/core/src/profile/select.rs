@@ -61,7 +61,7 @@ impl Selection {
         let is_kept = |class: &&str| self.classes.get(*class).is_some_and(|class| !class.is_left_out());
         let mut to_follow: Vec<&str> = by_name.keys().copied().filter(is_kept).collect();
         while let Some(class) = to_follow.pop() {
-            let references = by_name.get(class).map(|schema| schema.references.as_slice()).unwrap_or_default();
+            let references = by_name.get(class).map_or_default(|schema| schema.references.as_slice());
             for reference in references {
                 let Some(target) = self.classes.get_mut(&reference.class) else { continue };
                 if target.is_left_out() {

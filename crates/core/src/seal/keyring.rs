@@ -282,7 +282,7 @@ impl Keyring {
     /// The recovery jurisdictions of an epoch, each with the kind and name of the service that can unwrap its key.
     pub fn recoveries(&self, epoch: EpochNumber) -> Vec<(&str, &ServiceKind, &str)> {
         let found = self.epochs.iter().find(|entry| entry.public.epoch() == epoch);
-        let wraps = found.map(|entry| entry.wraps.as_slice()).unwrap_or_default();
+        let wraps = found.map_or_default(|entry| entry.wraps.as_slice());
         wraps.iter().map(|wrap| (wrap.jurisdiction.as_str(), &wrap.service, wrap.service_id.as_str())).collect()
     }
 

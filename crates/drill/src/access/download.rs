@@ -16,7 +16,7 @@ pub(super) fn get(url: &Url, ca_file: Option<PathBuf>, timeout: Duration) -> Res
         let mut response = client.get(url.clone()).timeout(timeout).send().await.map_err(|it| root_cause(&it))?;
         if !response.status().is_success() {
             let location = response.headers().get("location").and_then(|it| it.to_str().ok());
-            let redirect = location.map(|to| format!(", a redirect to {to}")).unwrap_or_default();
+            let redirect = location.map_or_default(|to| format!(", a redirect to {to}"));
             return Err(format!("the server returned HTTP {}{redirect}", response.status()));
         }
         let mut body = Vec::new();

@@ -70,9 +70,9 @@ fn roles(xml: &str) -> Result<Vec<Role>, String> {
                 scopes.pop();
                 continue;
             }
-            Event::Text(text) => String::from_utf8_lossy(&text).into_owned(),
-            Event::CData(text) => String::from_utf8_lossy(&text).into_owned(),
-            Event::GeneralRef(name) => name.resolve_char_ref().ok().flatten().map(String::from).unwrap_or_default(),
+            Event::Text(text) => text.to_string(),
+            Event::CData(text) => text.to_string(),
+            Event::GeneralRef(name) => name.resolve_char_ref().ok().flatten().map_or_default(String::from),
             Event::Eof if !scopes.is_empty() => return Err("the document is truncated".to_owned()),
             Event::Eof if roles.is_empty() => return Err("it describes no identity or service provider".to_owned()),
             Event::Eof => return Ok(roles),
@@ -101,14 +101,14 @@ fn enter(mut scope: Scope, element: &BytesStart<'_>, roles: &mut Vec<Role>) -> R
         scope.valid_until = Some(scope.valid_until.map_or(time, |outer| outer.min(time)));
     }
     match element.local_name().into_inner() {
-        b"html" | b"HTML" => return Err("it is an HTML page".to_owned()),
-        b"EntityDescriptor" => scope.entity_id = attribute("entityID").unwrap_or_default(),
-        name @ (b"IDPSSODescriptor" | b"SPSSODescriptor") if !scope.entity_id.is_empty() => {
+        "html" | "HTML" => return Err("it is an HTML page".to_owned()),
+        "EntityDescriptor" => scope.entity_id = attribute("entityID").unwrap_or_default(),
+        name @ ("IDPSSODescriptor" | "SPSSODescriptor") if !scope.entity_id.is_empty() => {
             scope.is_role = true;
-            roles.push(Role { scope: scope.clone(), is_idp: name.starts_with(b"IDP"), certificates: Vec::new() });
+            roles.push(Role { scope: scope.clone(), is_idp: name.starts_with("IDP"), certificates: Vec::new() });
         }
-        b"KeyDescriptor" => scope.is_signing_key = scope.is_role && attribute("use").is_none_or(|it| it == "signing"),
-        b"X509Certificate" if scope.is_signing_key => {
+        "KeyDescriptor" => scope.is_signing_key = scope.is_role && attribute("use").is_none_or(|it| it == "signing"),
+        "X509Certificate" if scope.is_signing_key => {
             scope.is_certificate = true;
             if let Some(role) = roles.last_mut() {
                 role.certificates.push(String::new());

@@ -80,7 +80,7 @@ fn require_enrolled_approver(coordinator: &mut Coordinator) -> Result<(), Failur
     let (own, mut others) = (coordinator.own().to_string(), operators(coordinator)?);
     let approves = |role: &String| OperatorRole::named(role).is_some_and(OperatorRole::approves);
     let people = people::grouped(&others, &coordinator.access_document()?);
-    let name = others.iter().find(|it| it.identity == own).map(|it| it.name.clone()).unwrap_or_default();
+    let name = others.iter().find(|it| it.identity == own).map_or_default(|it| it.name.clone());
     others.retain(|it| !people.is_same(&name, &it.name) && it.roles.iter().any(approves));
     let certificates = coordinator.list(Listing::Certificates, "can't list the certificates")?;
     let is_theirs =

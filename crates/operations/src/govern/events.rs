@@ -144,7 +144,7 @@ impl ShownEvent {
 
     fn has_words(&self, words: &str) -> bool {
         let Self { actor, action, object, description, .. } = self;
-        let refusal = self.refusal.as_ref().map(|code| format!("refused {code}")).unwrap_or_default();
+        let refusal = self.refusal.as_ref().map_or_default(|code| format!("refused {code}"));
         let all = format!("{actor} {action} {object} {description} {refusal}").to_lowercase();
         words.to_lowercase().split_whitespace().all(|word| all.contains(word))
     }

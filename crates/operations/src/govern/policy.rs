@@ -317,7 +317,7 @@ pub(super) fn of_toml(text: &str) -> Result<BackupPolicy, (String, String)> {
         let column = before.get(begin..).unwrap_or_default().chars().count() + 1;
         let shown = text.get(begin..).unwrap_or_default().lines().next().unwrap_or_default();
         let key = shown.split_once('=').map(|(key, _)| key.trim()).filter(|key| !key.is_empty());
-        let key = key.map(|key| format!("{key}: ")).unwrap_or_default();
+        let key = key.map_or_default(|key| format!("{key}: "));
         (format!("{line}:{column}"), format!("{key}{}", plain_message(&error)))
     })
 }

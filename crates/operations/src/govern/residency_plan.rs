@@ -118,7 +118,7 @@ impl ResidencyPlan {
             lock: signed,
             is_active: state.as_ref().is_some_and(|it| it.is_active),
         };
-        let (holdings, mut staying) = (state.map(|it| it.holdings).unwrap_or_default(), Vec::<&DepotRow>::new());
+        let (holdings, mut staying) = (state.map_or_default(|it| it.holdings), Vec::<&DepotRow>::new());
         for (id, depot, location) in topology.located_depots().filter(|(_, it, _)| it.state != "lost") {
             let holds = holdings.iter().any(|(by, it)| *by == id && it.removed.is_none())
                 || snapshots.iter().any(|it| is_in(it, &depot.name));

@@ -136,7 +136,7 @@ impl Schedule {
 
     /// Limits the concurrent runs in the source's host group.
     pub fn set_cap(&mut self, cap: u32) -> Result<(), Failure> {
-        let host_group = self.row.facts.as_ref().map(|facts| facts.host_group.clone()).unwrap_or_default();
+        let host_group = self.row.facts.as_ref().map_or_default(|facts| facts.host_group.clone());
         let what = format!("the concurrency limit for the hosts of {} was not changed", self.name());
         self.coordinator.execute(Command::SetHostGroupCap(SetHostGroupCap { host_group, cap }), &what)
     }

@@ -56,7 +56,7 @@ impl<'a> ServerUrl<'a> {
 impl std::fmt::Display for ServerUrl<'_> {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { scheme, login, hosts, database, parameters } = self;
-        let login = login.as_ref().map(|it| format!("{it}@")).unwrap_or_default();
+        let login = login.as_ref().map_or_default(|it| format!("{it}@"));
         let separator = if parameters.is_empty() { "" } else { "?" };
         write!(out, "{scheme}://{login}{hosts}/{database}{separator}{}", parameters.join("&"))
     }

@@ -6,7 +6,7 @@ use strongroom_connector::Registry;
 
 /// Problems of a URL that can be seen without connecting.
 pub(crate) fn url_warnings(connectors: &Registry, url: &str) -> Vec<String> {
-    connectors.find(url).map(|connector| connector.warnings(url)).unwrap_or_default()
+    connectors.find(url).map_or_default(|connector| connector.warnings(url))
 }
 
 /// A command-line argument without its secrets.

@@ -95,7 +95,7 @@ pub fn source(client: &Client, name: &str) -> Result<SourceSummary, Failure> {
     let (policy, row) = (schedule.policy()?, schedule.row.clone());
     Ok(SourceSummary {
         drills: drills::results(&row).collect(),
-        engine: row.facts.map(|facts| facts.engine).unwrap_or_default(),
+        engine: row.facts.map_or_default(|facts| facts.engine),
         owner: Some(row.owner).filter(|owner| !owner.is_empty()),
         policy: settings(&policy),
     })

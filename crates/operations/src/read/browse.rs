@@ -97,8 +97,7 @@ pub fn record(
     };
     let Some(bytes) = found.map(|it| it.record) else { return Ok(result) };
     result.name = NameColumns::new(class.schema(), profile.as_ref()).name(&bytes);
-    let graph =
-        snapshot_graph(&view, &profile.as_ref().map(|it| it.references.clone()).unwrap_or_default()).attempt(what)?;
+    let graph = snapshot_graph(&view, &profile.as_ref().map_or_default(|it| it.references.clone())).attempt(what)?;
     let large = class.large_values(&bytes).attempt(what)?;
     for reference in graph.references(class.name(), &bytes, &large).map_err(ViewError::from).attempt(what)? {
         let columns = column_names(&class, &reference.columns);

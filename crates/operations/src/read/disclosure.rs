@@ -154,8 +154,7 @@ pub fn export(
     details: Details,
 ) -> Result<(), Failure> {
     let head = selected.head();
-    let replayed =
-        selected.snapshot.point.as_ref().map(|it| format!(" transactions={}", it.transactions)).unwrap_or_default();
+    let replayed = selected.snapshot.point.as_ref().map_or_default(|it| format!(" transactions={}", it.transactions));
     let summary = format!("{}{replayed} format={format} {}", head.snapshot, details.summary(masking));
     let details = Some((&selected.reader, details));
     Disclosure { kind: DisclosureKind::Export, source: head.source, summary, details }

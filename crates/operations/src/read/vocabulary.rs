@@ -163,7 +163,7 @@ impl<'a> Vocabulary<'a> {
     pub(crate) fn new(view: &'a View<'a>, secrets: SecretColumns) -> Result<Self, Failure> {
         let what = || "can't read the snapshot's profile";
         let profile = current_profile_of(view).attempt(what)?;
-        let rules = profile.as_ref().map(|it| it.references.clone()).unwrap_or_default();
+        let rules = profile.as_ref().map_or_default(|it| it.references.clone());
         Ok(Self {
             graph: snapshot_graph(view, &rules).attempt(what)?,
             labels: Labels(profile),
@@ -182,7 +182,7 @@ impl<'a> Vocabulary<'a> {
     pub(crate) fn terms(&self, schema: &ClassSchema) -> ClassTerms {
         let own = self.graph.plan(&schema.name).map_or(schema, |plan| plan.schema());
         ClassTerms {
-            display: self.profile().map(|it| it.facts(&schema.name).display).unwrap_or_default(),
+            display: self.profile().map_or_default(|it| it.facts(&schema.name).display),
             secrets: self.secrets.class(&schema.name),
             names: NameColumns::new(schema, self.profile()),
             to_snapshot: Translation::new(schema, own),

@@ -53,7 +53,7 @@ pub(super) enum Contents<'a> {
 fn planned_records(plan: &Plan, target: &str) -> Details {
     let mut details = Details { target: target.to_owned(), ..Details::default() };
     for record in plan.records.iter().filter(|it| it.action.is_change()) {
-        let class = plan.class_of(&record.triple).map(|it| it.live.schema.name.clone()).unwrap_or_default();
+        let class = plan.class_of(&record.triple).map_or_default(|it| it.live.schema.name.clone());
         *details.classes.entry(class).or_default() += 1;
         if details.records.len() < RECORDS_MAX {
             details.records.push(plan.name_of(&record.triple));
@@ -94,7 +94,7 @@ pub(super) fn record(client: &Client, ended: &Ended<'_>) {
     let contents = record_contents(client, ended);
     let last = ended.point.and_then(|point| point.last_included.as_ref());
     let report = ReportRestore {
-        transaction: last.map(|it| it.id.clone()).unwrap_or_default(),
+        transaction: last.map_or_default(|it| it.id.clone()),
         committed_wall_us: last.map_or(0, |it| it.time.0),
         restore: ended.restore.0.to_vec(),
         source: ended.source.to_owned(),

@@ -44,7 +44,7 @@ impl Diagnosis {
         }
         let earlier = rows.iter().filter(|it| it.sequence < own.sequence && it.is_complete && !it.places.is_empty());
         let earlier = earlier.max_by_key(|it| it.sequence).map(|it| text::short(&it.snapshot));
-        let earlier = earlier.map(|id| format!(" The newest intact one before it is {id}.")).unwrap_or_default();
+        let earlier = earlier.map_or_default(|id| format!(" The newest intact one before it is {id}."));
         Self::Damaged(format!(
             "No depot has an intact copy of this snapshot.{earlier} Choose another one by its id (strongroom snapshots \
              {source}), because `latest` may soon be a new full backup. Single classes and records may still restore."

@@ -147,13 +147,13 @@ fn restore_from(
     let filter = narrowing.resolve(&view, &mut asked)?;
     let (changed, blocked) = session::rules(options.on_conflict, OnConflict::Overwrite);
     let policy = Policy { changed, blocked, remake: true, overwrite_needed: options.overwrite_references };
-    let rules = run.profile.as_ref().map(|profile| profile.references.clone()).unwrap_or_default();
+    let rules = run.profile.as_ref().map_or_default(|profile| profile.references.clone());
     let later = Later { reader, head };
     let aftermath = Aftermath::read(client, reader, &run.snapshot, &asked, &options.to);
     let undrop = if adaptation.new_keys || asked.classes.is_empty() {
         None
     } else {
-        let rules = run.profile.as_ref().map(|it| it.records.as_slice()).unwrap_or_default();
+        let rules = run.profile.as_ref().map_or_default(|it| it.records.as_slice());
         let found = Undrop::find(&view, &asked.classes, &filter, rules, options.to.live(client)?.as_ref());
         session::advised(found, format!("can't plan the restore into {}", options.to.shown(client)?))?
     };

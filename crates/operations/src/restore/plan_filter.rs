@@ -64,7 +64,7 @@ impl PlanFilter<'_> {
 
     /// The values in a plan's rows that are secret or erased.
     fn withheld(self, plan: &Plan) -> BTreeSet<String> {
-        let secrets = |name: &str| ClassSecrets::new(self.profile.map(std::slice::from_ref).unwrap_or_default(), name);
+        let secrets = |name: &str| ClassSecrets::new(self.profile.map_or_default(std::slice::from_ref), name);
         let secrets: Vec<ClassSecrets> = plan.classes.iter().map(|it| secrets(&it.live.schema.name)).collect();
         let mut values = BTreeSet::new();
         for PlannedRecord { triple, .. } in &plan.records {

@@ -81,7 +81,7 @@ pub fn lines(
 }
 
 fn bare(plan: &Plan, PlannedRecord { triple, action, conflicts }: &PlannedRecord) -> PlanLine {
-    let class = plan.class_of(triple).map(|it| it.live.schema.name.clone()).unwrap_or_default();
+    let class = plan.class_of(triple).map_or_default(|it| it.live.schema.name.clone());
     PlanLine {
         record: Named { class, key: Some(triple.key_text.clone()), name: None },
         action: *action,
@@ -105,7 +105,7 @@ pub fn live_differences(
     let asked = Asked { classes: vec![class.to_owned()], delete_extra: true, ..Asked::default() };
     let policy =
         Policy { changed: OnConflict::Overwrite, blocked: OnConflict::Stop, remake: true, overwrite_needed: false };
-    let rules = profile.as_ref().map(|it| it.references.clone()).unwrap_or_default();
+    let rules = profile.as_ref().map_or_default(|it| it.references.clone());
     let eraser = crate::govern::erasure::of_snapshot(&selected.reader, &selected.snapshot)?;
     let request =
         FromSnapshot::new(&view, None, &rules, asked, policy).and_then(|it| it.with_profile(profile.as_ref()));

@@ -175,7 +175,7 @@ pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Re
     let no_source =
         || Failure::new(Code::NotFound, format!("the depot has no source {}", options.source.unwrap_or_default()));
     let domain = repositories.first().ok_or_else(no_source)?.depot().domain();
-    let mut findings = repositories.first().map(|it| it.volume_faults().to_vec()).unwrap_or_default();
+    let mut findings = repositories.first().map_or_default(|it| it.volume_faults().to_vec());
     let (mut snapshots, mut last_points, mut deleted) = (Vec::new(), Vec::new(), 0);
     for reader in repositories.into_iter().map(SnapshotReader::of_rescue) {
         let repository = &reader.repository;
@@ -444,7 +444,7 @@ fn other_root(root: SnapshotRoot) -> Failure {
 
 fn not_whole(name: &str, damaged: &Surveyed<'_>, survey: &Survey<'_>) -> Failure {
     let head = damaged.manifest.head();
-    let first = damaged.faults.first().map(String::as_str).unwrap_or_default();
+    let first = damaged.faults.first().map_or_default(String::as_str);
     let more = match damaged.faults.len().saturating_sub(1) {
         0 => String::new(),
         more => format!(", and {} more", text::plural(more as u64, "fault", "faults")),

@@ -96,7 +96,7 @@ fn became((restore, outcome): &Settled) -> String {
              either way"
         ),
         Err(error) => {
-            let below = error.source().map(|source| format!(": {source}")).unwrap_or_default();
+            let below = error.source().map_or_default(|source| format!(": {source}"));
             format!("can't determine the outcome of the restore {restore}: {error}{below}")
         }
     }

@@ -38,7 +38,7 @@ fn outline(subject: &Subject, plan: &Plan) -> Vec<String> {
         let written = plan.fields(&record.triple).into_iter().filter(|it| it.wanted != it.live);
         let fields = written.map(|it| it.name).collect::<Vec<_>>().join(", ");
         let fields = if fields.is_empty() { fields } else { format!(": {fields}") };
-        let name = name.map(|name| format!(" ({name})")).unwrap_or_default();
+        let name = name.map_or_default(|name| format!(" ({name})"));
         let line = text::shown(&format!("{} {}{name}{fields}", record.action.word(), plan.name_of(&record.triple)));
         bytes += line.len();
         if bytes > OUTLINE_BYTES_MAX {

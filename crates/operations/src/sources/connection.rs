@@ -83,7 +83,7 @@ impl Connection {
 
 /// The password in a file. One in Vault is only checked, because it is read again at each run.
 fn stored_password(file: &Path) -> Result<Option<Secret>, Failure> {
-    first_line_of_file(file).map(|password| Some(password).filter(|_| vault_url(file).is_none()))
+    first_line_of_file(file).map(|password| vault_url(file).is_none().then_some(password))
 }
 
 fn absolute(path: &Path) -> String {

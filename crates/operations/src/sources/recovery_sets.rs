@@ -81,7 +81,7 @@ fn of_sources(sources: &BTreeMap<String, SourceRow>) -> Result<Vec<RecoverySet>,
     members.sort_by_key(|row| (&row.set, row.set_order, &row.source));
     let set = |rows: &[&SourceRow]| {
         Ok(RecoverySet {
-            set: rows.first().map(|row| row.set.clone()).unwrap_or_default(),
+            set: rows.first().map_or_default(|row| row.set.clone()),
             members: rows.iter().map(|row| rows::name(row).to_owned()).collect(),
             ids: rows.iter().map(|row| id_of(row)).collect::<Result<_, Failure>>()?,
             snapshots: None,
@@ -127,7 +127,7 @@ fn change(client: &Client, name: &str, after: &[String], is_plan: bool) -> Resul
             );
         }
     }
-    let before = of_sources(&sources)?.into_iter().find(|it| it.set == name).map(|it| it.members).unwrap_or_default();
+    let before = of_sources(&sources)?.into_iter().find(|it| it.set == name).map_or_default(|it| it.members);
     let joining = (1..).zip(after).map(|(order, member)| (member, Some(SetMembership { name: label.clone(), order })));
     let leaving = before.iter().filter(|member| !after.contains(member)).map(|member| (member, None));
     let (mut batch, mut policies) = (Batch::default(), Vec::new());

@@ -153,8 +153,7 @@ pub(super) fn changes(evidence: &Evidence) -> Section {
             requests.insert(id, rest);
             (entry.object.clone(), "requested".to_owned())
         } else {
-            let summary =
-                requests.get(id).filter(|_| area == "approvals").map(|it| format!(": {it}")).unwrap_or_default();
+            let summary = requests.get(id).filter(|_| area == "approvals").map_or_default(|it| format!(": {it}"));
             let result = entry.refusal.as_ref().map_or_else(|| "done".to_owned(), |code| format!("refused: {code}"));
             (format!("{}{summary}", entry.object), result)
         };

@@ -15,7 +15,7 @@ fn with_unknown(mut figure: Figure, section: &Section) -> Figure {
     let results = || section.rows.iter().filter_map(|row| row.values.get("result"));
     let count = |word: &str| results().filter(|it| matches!(it, Value::Text(text) if text == word)).count();
     let unknown = ["not measured", "not tested"].into_iter().find(|word| count(word) > 0);
-    let note = unknown.map(|word| format!(" ({} {word})", count(word))).unwrap_or_default();
+    let note = unknown.map_or_default(|word| format!(" ({} {word})", count(word)));
     figure.value.push_str(&note);
     figure
 }

@@ -63,7 +63,7 @@ impl<'a> Survey<'a> {
         let mut surveyed: BTreeMap<SnapshotId, Surveyed<'a>> = BTreeMap::new();
         for source in manifests.sources() {
             manifests.follow_packs(source, |manifest, needed| {
-                let mut faults = needed.map(|needed| packs.faults(needed)).unwrap_or_default();
+                let mut faults = needed.map_or_default(|needed| packs.faults(needed));
                 faults.extend(
                     manifest.missing_base().map(|it| format!("manifest {it} is needed but missing or damaged")),
                 );

@@ -94,7 +94,7 @@ impl Loader {
     /// The findings that need no further read.
     pub(super) fn known_findings(&self) -> Vec<Finding> {
         let of_listing = |source| {
-            let prunable = self.tombstones.get(&source).map(Tombstones::prunable).unwrap_or_default();
+            let prunable = self.tombstones.get(&source).map_or_default(Tombstones::prunable);
             gaps(source, &self.sequences(source).into_iter().collect(), &prunable)
         };
         self.all

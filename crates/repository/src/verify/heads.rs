@@ -41,7 +41,7 @@ impl Heads {
             needed.entry(head.source).or_default().push(head.sequence.saturating_sub(1));
         }
         for (source, stored) in stored {
-            let prunable = self.tombstones.get(&source).map(Tombstones::prunable).unwrap_or_default();
+            let prunable = self.tombstones.get(&source).map_or_default(Tombstones::prunable);
             // No tombstone explains the gap before an increment that is not collected.
             let explained = prunable.without(&needed.remove(&source).into_iter().flatten().collect());
             self.findings.extend(gaps(source, &stored.into_iter().collect(), &explained));

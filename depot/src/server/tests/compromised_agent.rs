@@ -248,7 +248,7 @@ async fn a_forged_pack_cannot_replace_a_corrupt_pack_of_a_snapshot() {
     )
     .await;
     world.cluster.agent_reported("a pack that replaces a corrupt one").await;
-    assert!(stored_files(&world.disk) == before);
+    assert_eq!(stored_files(&world.disk), before);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

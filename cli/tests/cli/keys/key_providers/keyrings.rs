@@ -138,7 +138,7 @@ fn slow_a_released_room_is_upgraded_by_its_first_key_command() {
         let old = host.json("key ls").as_array().unwrap()[0].clone();
         assert_eq!((&old["revision"], &host.json("key rotate new.key --create")["revision"]), (&0.into(), &1.into()));
         assert_eq!(host.json(&format!("key revoke {} --yes", old["keys"][0]["key"].as_str().unwrap()))["epoch"], 2);
-        assert!(packs() == before);
+        assert_eq!(packs(), before);
         host.run("backup cmdb").done();
         host.run("rescue --depot room --key room/keys/room.key --ls").ended_with(12);
         let rescued = host.run(&format!("rescue --depot room --key new.key --snapshot {oldest} --format jsonl")).done();

@@ -35,13 +35,13 @@ pub(super) fn sql(
 fn column(table: &str, name: &str, expected: &Properties, differing: Option<&[String]>) -> Option<String> {
     let text = |name: &str| expected.get(name).and_then(Value::as_str);
     let of_type = text("type")?;
-    let collation = text("collation").map(|collation| format!(" COLLATE {collation}")).unwrap_or_default();
+    let collation = text("collation").map_or_default(|collation| format!(" COLLATE {collation}"));
     let Some(differing) = differing else {
         let value = match (text("generated"), text("default")) {
             (Some(kind), Some(value)) => {
                 format!(" GENERATED ALWAYS AS ({value}){}", if kind == "s" { " STORED" } else { "" })
             }
-            (_, value) => value.map(|value| format!(" DEFAULT {value}")).unwrap_or_default(),
+            (_, value) => value.map_or_default(|value| format!(" DEFAULT {value}")),
         };
         return Some(format!("ALTER TABLE {table} ADD COLUMN {name} {of_type}{collation}{value};"));
     };

@@ -144,5 +144,5 @@ fn come_back(fixture: &dyn TableFixture) {
     let agent = Agent::new();
     let snapshot = agent.back_up(fixture.source().as_ref());
     agent.restore(&snapshot, fixture.target().as_ref());
-    assert!(fixture.plain() == fixture.plain_of_target());
+    assert_eq!(fixture.plain(), fixture.plain_of_target());
 }

@@ -199,7 +199,7 @@ fn feed<'a>(
     capture: &'a Capture,
     class: &str,
 ) -> impl FnMut(&mut dyn FnMut(&FeedRecord<'_>) -> Result<(), SourceError>) -> Result<u64, SourceError> + use<'a> {
-    let rows = capture.rows.get(class).map(Vec::as_slice).unwrap_or_default();
+    let rows = capture.rows.get(class).map_or_default(Vec::as_slice);
     move |take| {
         for row in rows {
             take(&FeedRecord { record: &row.record, large: &row.large })?;

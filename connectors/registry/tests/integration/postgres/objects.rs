@@ -82,7 +82,7 @@ fn large_objects_are_the_same_by_pages_and_by_calls() {
         let pages = try_capture(&source(&cluster.url(&database)), &records_only).unwrap();
         let calls = try_capture(&source(&url), &records_only).unwrap();
         assert_eq!(pages.rows[LARGE_OBJECT_CLASS].len(), 7);
-        assert!(pages.rows == calls.rows);
+        assert_eq!(pages.rows, calls.rows);
 
         let refusal = |options: &CaptureOptions| {
             let error = try_capture(&source(&url), options).err().unwrap();
@@ -95,7 +95,7 @@ fn large_objects_are_the_same_by_pages_and_by_calls() {
 
         // What an earlier release took is compared object by object, whoever may read the pages.
         cluster.psql(&database, &format!("GRANT SELECT ON pg_catalog.pg_largeobject TO {role}"));
-        assert!(try_capture(&source(&url), &records_only).unwrap().rows == pages.rows);
+        assert_eq!(try_capture(&source(&url), &records_only).unwrap().rows, pages.rows);
         let mut whole = pages.schema(LARGE_OBJECT_CLASS).clone();
         whole.columns.remove(1);
         whole.key = KeySpec::Columns(vec![ColumnId(1)]);

@@ -70,7 +70,7 @@ impl Server {
 }
 
 fn told(error: &dyn Error) -> String {
-    let below = error.source().map(told).unwrap_or_default();
+    let below = error.source().map_or_default(told);
     format!("{error}: {below}")
 }
 

@@ -93,7 +93,7 @@ proptest! {
         }
         let mut digest = StateDigest::default();
         for (key, value) in &plain {
-            digest.add(&row_key::<Numbers>(key), &postcard::to_stdvec(value).unwrap());
+            digest.add(&row_key::<Numbers>(key), &postcard::to_vec(value).unwrap());
         }
         prop_assert_eq!(rows.digest(), digest);
     }

@@ -68,7 +68,7 @@ impl Effect for SetTrashPeriod {
 fn describe_scope(scope: Scope) -> String {
     let time = |time: Option<WallTime>| {
         let instant = time.and_then(|time| jiff::Timestamp::from_second(time.0.div_euclid(1_000_000)).ok());
-        instant.map(|it| it.to_string()).unwrap_or_default()
+        instant.map_or_default(|it| it.to_string())
     };
     match scope {
         Scope::Source => "all".to_owned(),

@@ -233,7 +233,7 @@ fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> 
         let (was_open, known) = cx.change.get::<MissedChanges>(&source)?.unwrap_or_default();
         if was_open || report.missed_changes.is_some() {
             let new = report.missed_changes.filter(|(first, last)| first <= last && *last < report.sequence);
-            let all = known.union(&new.map(|(first, last)| Sequences::range(first, last)).unwrap_or_default());
+            let all = known.union(&new.map_or_default(|(first, last)| Sequences::range(first, last)));
             cx.put::<MissedChanges>(&source, &(report.missed_changes.is_some(), all.without(&tombstones.collected)))?;
         }
         if let Some(time) = report.login_expires {

@@ -338,7 +338,7 @@ impl Detector<'_> {
 
     fn check_staleness(&mut self) {
         let (input, period) = (self.input, self.period);
-        let outdated = input.profile.map(|profile| profile.stale(input.now)).unwrap_or_default();
+        let outdated = input.profile.map_or_default(|profile| profile.stale(input.now));
         let classes = input.new.classes.iter().filter(|it| it.captured).map(|it| (&*it.name, input.has_changed(it)));
         let source = ("", classes.clone().any(|(_, has_changed)| has_changed));
         let mut known = std::mem::take(&mut self.state.activity);
@@ -422,7 +422,7 @@ impl Detector<'_> {
         if input.settings.restores.len() == self.restores.len() {
             self.state.references = BrokenReferences::default();
         }
-        let rules = input.profile.map(|it| it.profile().references.clone()).unwrap_or_default();
+        let rules = input.profile.map_or_default(|it| it.profile().references.clone());
         let failure = match snapshots {
             Some((old, new)) if old.body().classes == new.body().classes => None,
             Some((old, new)) => {

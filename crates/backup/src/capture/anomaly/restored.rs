@@ -275,5 +275,5 @@ fn salted(ids: &IdFunctions, key: u64, value: u64) -> u32 {
 }
 
 fn tree(ids: &IdFunctions, class: &ClassEntry) -> u64 {
-    digest(ids, &[&class.top.map(|top| top.id).unwrap_or_default()])
+    digest(ids, &[&class.top.map_or_default(|top| top.id)])
 }

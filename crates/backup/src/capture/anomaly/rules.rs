@@ -25,7 +25,7 @@ impl<'a> ClassRules<'a> {
         let facts = profile.map_or_else(ClassFacts::unknown, |it| {
             it.selection().class(class).map_or_else(|| it.profile().facts(class), |selected| selected.facts.clone())
         });
-        let record = profile.map(|it| RecordRule::of(&it.profile().records, class)).unwrap_or_default();
+        let record = profile.map_or_default(|it| RecordRule::of(&it.profile().records, class));
         let is_log = facts.role == Role::History || facts.role.is_left_out() || !facts.is_known && is_log_name(class);
         Self { class, facts, record, thresholds, is_log }
     }

@@ -361,7 +361,7 @@ pub(crate) fn compare_with(
     // What the snapshot left out can't differ from it.
     let left_out = ledger.as_ref().map(|ledger| &ledger.left_out);
     let reason = |class: &str| left_out?.get(class).map(|_| "the snapshot left it out".to_owned());
-    let omitted = left_out.map(OmittedColumns::in_checkpoint).unwrap_or_default();
+    let omitted = left_out.map_or_default(OmittedColumns::in_checkpoint);
     let cut: Box<dyn ConsistentView> = Box::new(FilteredView::new(cut, reason).omitting(omitted));
     let bases = bases(cut.as_ref(), ledger.as_ref(), usable, job.sealing.entropy)?;
     let spool = Arc::new(spool(job)?);
@@ -410,7 +410,7 @@ pub(super) fn read_all(
 /// Blobs that need not be stored again: those that the preceding snapshot's packs hold, and the image too. They are few and
 /// short, and the host restores nothing without them.
 fn held_blobs(held: Option<&Checkpoint>, image: &SnapshotCache) -> Vec<BlobEntry> {
-    let held = held.map(|ledger| ledger.blobs.as_slice()).unwrap_or_default().iter();
+    let held = held.map_or_default(|ledger| ledger.blobs.as_slice()).iter();
     held.filter(|blob| image.may_hold(&ObjectId::Blob(blob.id)).unwrap_or(false)).cloned().collect()
 }
 

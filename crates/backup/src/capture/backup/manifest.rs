@@ -203,7 +203,7 @@ struct Known {
 
 impl Known {
     fn of(before: Option<&Checkpoint>, pairs: &[Pair<'_>]) -> Self {
-        let mut classes = before.map(|ledger| ledger.classes.clone()).unwrap_or_default();
+        let mut classes = before.map_or_default(|ledger| ledger.classes.clone());
         let captured = pairs.iter().filter_map(|(class, outcome)| Some((*class, (*outcome)?)));
         classes.extend(captured.map(|(class, outcome)| (class.schema.name.clone(), ledger_class(class, outcome))));
         let left_out = pairs.iter().filter(|(class, _)| class.skipped.is_some());
@@ -240,8 +240,8 @@ fn body(
         engine_version: what.facts.engine_version.clone(),
         product: profile.map(|profile| profile.profile().product.clone()),
         profile: profile.map(|profile| profile.profile().name.clone()),
-        application_versions: profile.map(AppliedProfile::versions).unwrap_or_default(),
-        integrations: profile.map(AppliedProfile::integrations).unwrap_or_default(),
+        application_versions: profile.map_or_default(AppliedProfile::versions),
+        integrations: profile.map_or_default(AppliedProfile::integrations),
         environment: environment(&what.facts),
         source_position: what.facts.position.clone(),
         clock: what.moment.readings(),

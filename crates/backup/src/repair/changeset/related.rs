@@ -115,7 +115,7 @@ impl Relations {
         let (wanted, expected) = delta.sides(self.purpose);
         if let Some(fate) = self.fate(class, delta) {
             let fate = if is_needed { fate.min(Fate::Needed) } else { fate };
-            let anchors = wanted.or(expected).map(|row| self.anchors(class, key, row)).unwrap_or_default();
+            let anchors = wanted.or(expected).map_or_default(|row| self.anchors(class, key, row));
             self.fates.extend(anchors.into_iter().map(|anchor| (anchor, fate)));
             for [holder, _, name] in self.custom_fields.iter().filter(|[_, it, _]| names_class(it, &class.schema.name))
             {

@@ -122,7 +122,7 @@ where
         filter: &'a ChangeFilter,
         purpose: Purpose,
     ) -> Result<Self, ChangeSetError> {
-        let graph = snapshot_graph(reference, &profile.map(|it| it.references.clone()).unwrap_or_default())?;
+        let graph = snapshot_graph(reference, &profile.map_or_default(|it| it.references.clone()))?;
         let relations = Relations::new(graph, Entities::new(reference, profile).into_links().links, profile, purpose);
         let (set, notes, authors) = (ChangeSet::new(purpose), BTreeMap::new(), BTreeSet::new());
         Ok(Self { reference, profile, filter, relations, set, notes, authors, records: 0, bytes: 0 })

@@ -104,7 +104,7 @@ fn increase(change: &Change) -> Option<(&str, i64, i64)> {
     let column = change.schema().column_named(field).filter(|it| !change.class.is_declared_reference(it))?;
     let [old, new] = change.values(&column.name).map(|it| it?.parse::<i64>().ok());
     let is_narrow = change.schema().columns.len() <= COUNTER_COLUMNS_MAX || change.class.records == 1;
-    Some((field.as_str(), old?, new?)).filter(|_| is_narrow && old < new)
+    (is_narrow && old < new).then_some((field.as_str(), old?, new?))
 }
 
 fn numeric_key(class: &Class, row: &Row) -> Option<i64> {

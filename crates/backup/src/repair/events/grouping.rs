@@ -63,7 +63,7 @@ impl Events {
     where
         S::Error: std::error::Error + Send + Sync + 'static,
     {
-        let graph = snapshot_graph(before, &profile.map(|it| it.references.clone()).unwrap_or_default())?;
+        let graph = snapshot_graph(before, &profile.map_or_default(|it| it.references.clone()))?;
         let entities = Entities::new(before, profile).into_links().links;
         let mut interval = Interval::read(before, after, profile, progress)?;
         if let Some(newest) = newest {

@@ -23,7 +23,7 @@ pub fn inferred_rules<S: ObjectStore>(
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    let graph = snapshot_graph(before, &profile.map(|it| it.references.clone()).unwrap_or_default())?;
+    let graph = snapshot_graph(before, &profile.map_or_default(|it| it.references.clone()))?;
     let mut interval = Interval::read(before, after, profile, &Progress::default())?;
     for class in interval.classes.clone().values().filter(|_| std::ptr::eq(before.body(), after.body())) {
         let unchanged = class.sample(before)?.iter().map(|row| {

@@ -219,7 +219,7 @@ impl Conflict {
                 format!("the target's column {column} needs a value, which the restored record does not have")
             }
             Self::KeyReused { record, holder, is_certain } => {
-                let holder = holder.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+                let holder = holder.as_ref().map_or_default(|name| format!(" ({name})"));
                 let belongs = if *is_certain { "now belongs" } else { "may now belong" };
                 format!("the key of {record} {belongs} to another record{holder}")
             }

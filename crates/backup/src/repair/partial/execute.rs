@@ -297,7 +297,7 @@ fn save_created(
 /// Notes that the restore took effect. It did, whether that can be noted or not.
 fn noted(job: &Job<'_>) -> Result<(), Finding> {
     let unnoted = |error: PartialError| {
-        let below = std::error::Error::source(&error).map(|source| format!(": {source}")).unwrap_or_default();
+        let below = std::error::Error::source(&error).map_or_default(|source| format!(": {source}"));
         let message = format!(
             "the restore {} took effect and can be undone, but its outcome could not be recorded: {error}{below}; the \
              next restore into the same target detects the outcome",

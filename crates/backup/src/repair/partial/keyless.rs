@@ -216,9 +216,9 @@ fn written_copies(plan: &Plan, class: usize) -> Vec<(usize, &Triple, &Row)> {
 fn surplus(more: &ByContent, fewer: &ByContent) -> HashMap<Vec<u8>, Vec<(usize, Row)>> {
     let mut found: HashMap<Vec<u8>, Vec<(usize, Row)>> = HashMap::new();
     for (values, rows) in more {
-        let others = fewer.get(values).map(Vec::as_slice).unwrap_or_default();
+        let others = fewer.get(values).map_or_default(Vec::as_slice);
         for equal in rows.chunk_by(|one, other| one == other) {
-            let bytes = equal.first().map(Row::as_bytes).unwrap_or_default();
+            let bytes = equal.first().map_or_default(Row::as_bytes);
             let start = others.partition_point(|it| it.as_bytes() < bytes);
             let shared = others.partition_point(|it| it.as_bytes() <= bytes) - start;
             found.entry(values.clone()).or_default().extend(equal.iter().cloned().enumerate().skip(shared));

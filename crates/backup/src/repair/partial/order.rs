@@ -192,8 +192,7 @@ impl Waiting<'_> {
 }
 
 fn steps(plan: &Plan, sequence: &[usize], late: &Columns, loose: &Columns) -> Vec<Step> {
-    let of =
-        |all: &Columns, at: &usize| all.get(at).map(|columns| columns.iter().copied().collect()).unwrap_or_default();
+    let of = |all: &Columns, at: &usize| all.get(at).map_or_default(|columns| columns.iter().copied().collect());
     let is_delete = |at: &usize| plan.records.get(*at).is_some_and(|record| record.action == Action::Delete);
     let write = |at: &usize| {
         if is_delete(at) { Step::Delete { record: *at } } else { Step::Write { record: *at, late: of(late, at) } }

@@ -351,10 +351,10 @@ impl Plan {
             _ => None,
         };
         let mut columns = wanted.differing(live, &class.common);
-        let since = base.map(|base| base.differing(live, &class.common)).unwrap_or_default();
+        let since = base.map_or_default(|base| base.differing(live, &class.common));
         columns.extend(since.into_iter().filter(|column| !columns.contains(column)).collect::<Vec<_>>());
         let states = |column: &ColumnId| FieldStates {
-            name: schema.column(*column).map(|column| column.name.clone()).unwrap_or_default(),
+            name: schema.column(*column).map_or_default(|column| column.name.clone()),
             wanted: wanted.shown(schema, *column),
             base: base.map(|base| base.shown(schema, *column)),
             live: live.shown(schema, *column),

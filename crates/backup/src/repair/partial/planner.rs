@@ -275,7 +275,7 @@ impl Edges {
             if let Some(first) = owner.filter(|_| gives_free) {
                 let owner = written(plan, first).filter(|_| !referenced.contains(&first));
                 let rows = owner.and_then(|it| after(it).zip(it.triple.live.as_ref()));
-                let mut columns = rows.map(|(new, old)| new.differing(old, &class.common)).unwrap_or_default();
+                let mut columns = rows.map_or_default(|(new, old)| new.differing(old, &class.common));
                 columns.retain(|column| unique.columns.contains(column) && may_wait(class, *column));
                 self.before.push(Before { first, then: fact.record, wait: Wait::Value(columns) });
                 continue;

@@ -71,7 +71,7 @@ fn undeclared(
                 facts.undeclared.push(fact);
                 continue;
             };
-            let key_text = known.schema(&name.class).map(|schema| row.key_text(schema)).unwrap_or_default();
+            let key_text = known.schema(&name.class).map_or_default(|schema| row.key_text(schema));
             fact.target = Some((name.class.clone(), name.key, key_text));
             by_class.entry(name.class).or_default().push((fact, row));
         }

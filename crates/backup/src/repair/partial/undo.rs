@@ -162,7 +162,7 @@ fn accept_later_changes(triple: &mut Triple, common: &[ColumnId], derived: &[Col
         triple.wanted.take_if(|_| is_relinked);
         return;
     };
-    let restored = triple.wanted.as_ref().map(|before| before.differing(written, common)).unwrap_or_default();
+    let restored = triple.wanted.as_ref().map_or_default(|before| before.differing(written, common));
     let mut accepted = written.differing(live, common);
     accepted.retain(|column| derived.contains(column) || is_relinked && !restored.contains(column));
     *written = with_fields_of(written, live, &accepted);

@@ -113,7 +113,7 @@ impl<'a> TaggedWriter<'a> {
 
     /// Ends the file. That of an empty class has no tag.
     pub(crate) fn finish(mut self) -> Result<Option<IndexTag>, IndexError> {
-        let tag = Some(self.hasher.finish()).filter(|_| !self.is_empty);
+        let tag = (!self.is_empty).then_some(self.hasher.finish());
         if let Some(tag) = &tag {
             self.file.put_encoded(tag);
         }

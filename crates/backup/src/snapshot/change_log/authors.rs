@@ -133,8 +133,7 @@ impl ChangedRow<'_> {
     }
 
     fn digests(&self) -> &[MemberDigests; 2] {
-        let digests =
-            || [&self.before, &self.after].map(|row| row.as_ref().map(RowValues::digests).unwrap_or_default());
+        let digests = || [&self.before, &self.after].map(|row| row.as_ref().map_or_default(RowValues::digests));
         self.digests.get_or_init(digests)
     }
 
@@ -171,7 +170,7 @@ impl ChangedRow<'_> {
         let key: Vec<String> = log.rule.id.iter().filter_map(|field| self.text(field)).collect();
         let [time, _] = self.both(&log.changes.time);
         let time = time.and_then(|text| stated_time(&text, log.changes.unit)).map(|time| time.lo);
-        let [user, _] = log.changes.user.as_ref().map(|field| self.both(field)).unwrap_or_default();
+        let [user, _] = log.changes.user.as_ref().map_or_default(|field| self.both(field));
         let is_new = |entry: &&IndexedEntry| (entry.time, entry.user.as_deref()) != (time, user.as_ref());
         let mut found = self.logged(&log.rule, log.of(Some(&log.class), &key).iter().filter(is_new));
         for (at, (_, it)) in found.iter_mut().enumerate() {
@@ -362,7 +361,7 @@ impl ChangedRow<'_> {
     /// The last editor, after an unknown one if the record counts several edits.
     fn last_edit(&mut self, rule: &LastModified) -> Vec<Authorship> {
         let ([old_user, user], [old_time, time]) = (self.both(&rule.by), self.both(&rule.at));
-        let counts = rule.count.as_ref().map(|field| self.both(field)).unwrap_or_default();
+        let counts = rule.count.as_ref().map_or_default(|field| self.both(field));
         let [old_count, count] = counts.map(|count| count.and_then(|text| text.parse::<u64>().ok()));
         if user.is_none() || (&old_user, old_time, old_count) == (&user, time, count) {
             return Vec::new();

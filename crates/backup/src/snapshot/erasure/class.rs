@@ -137,7 +137,7 @@ fn strings(column: &Column, row: &Row) -> BTreeSet<String> {
 /// The built-in profile with a name, or an empty one.
 pub(super) fn built_in_rules(name: &str) -> Profile {
     let known = crate::snapshot::profile::known_profile(name).and_then(|it| it.parse().ok());
-    known.map(current_rules).unwrap_or_default()
+    known.map_or_default(current_rules)
 }
 
 /// A snapshot's rules, or else those of a built-in profile.

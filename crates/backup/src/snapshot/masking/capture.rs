@@ -90,15 +90,15 @@ impl MaskedView {
 
 impl ChangeTracker for MaskedView {
     fn method(&self) -> &'static str {
-        self.inner.tracker().map(ChangeTracker::method).unwrap_or_default()
+        self.inner.tracker().map_or_default(ChangeTracker::method)
     }
 
     fn audit_interval(&self) -> Duration {
-        self.inner.tracker().map(ChangeTracker::audit_interval).unwrap_or_default()
+        self.inner.tracker().map_or_default(ChangeTracker::audit_interval)
     }
 
     fn stamp(&self, class: usize) -> Stamp {
-        self.inner.tracker().map(|tracker| tracker.stamp(class)).unwrap_or_default()
+        self.inner.tracker().map_or_default(|tracker| tracker.stamp(class))
     }
 
     fn plan(&self, class: usize, baseline: &Baseline<'_>) -> Result<ClassChanges, SourceError> {

@@ -28,7 +28,7 @@ impl MaskCheck {
     /// The check of a masker that was planned from this profile.
     pub fn new(masker: Masker, profile: &Profile) -> Self {
         let built_in = known_profile(&profile.name).and_then(|it| it.parse().ok());
-        let built_in = built_in.as_ref().map(rule_labels).unwrap_or_default();
+        let built_in = built_in.as_ref().map_or_default(rule_labels);
         Self { masker, profile: profile.name.clone(), built_in, in_definitions: BTreeSet::new() }
     }
 

@@ -44,7 +44,7 @@ where
             .map_err(|error| ViewError::damaged("the rebuild steps", error));
     }
     let built_in = profile_of(view)?.and_then(|profile| known_profile(&profile.name)?.parse().ok());
-    Ok(built_in.map(|profile| profile.after_partial_restore).unwrap_or_default())
+    Ok(built_in.map_or_default(|profile| profile.after_partial_restore))
 }
 
 impl Recovery {

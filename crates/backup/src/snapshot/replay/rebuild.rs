@@ -325,7 +325,7 @@ impl LeafEncoder<'_> {
         } else {
             leaf_id(&context.ids, items.iter().map(|item| (item.key(), item.digest(context))))
         };
-        let first_key = Key::from_bytes(items.first().map(Item::key).unwrap_or_default());
+        let first_key = Key::from_bytes(items.first().map_or_default(Item::key));
         Ok(Child { first_key, id: id.into(), records: items.len() as u64 })
     }
 }

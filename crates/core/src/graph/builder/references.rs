@@ -70,7 +70,7 @@ impl GraphBuilder<'_> {
     }
 
     pub(super) fn declared(&mut self, class: usize) {
-        let references = self.graph.plans.get(class).map(|plan| plan.schema.references.clone()).unwrap_or_default();
+        let references = self.graph.plans.get(class).map_or_default(|plan| plan.schema.references.clone());
         for reference in references {
             let target = self.graph.by_name.get(&reference.class).copied();
             let set = target.and_then(|target| {
@@ -118,7 +118,7 @@ impl GraphBuilder<'_> {
             }
             Holds::Fields(_) => {
                 let definitions = self.definitions.get(at).and_then(Option::as_ref);
-                let fields = definitions.map(|definitions| definitions.fields.clone()).unwrap_or_default();
+                let fields = definitions.map_or_default(|definitions| definitions.fields.clone());
                 let unknown = |key_value: &[u8]| TypeTarget::NoClass(format!("type {}", tuple_text(key_value)));
                 let lead = |key_value: &[u8]| types.get(key_value).cloned().unwrap_or_else(|| unknown(key_value));
                 Resolution::Fields(

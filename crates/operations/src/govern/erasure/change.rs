@@ -83,7 +83,7 @@ fn current_epoch<'a>(client: &Client, reader: &'a SnapshotReader) -> Result<&'a 
 
 impl ErasureChange {
     fn new(row: &SourceRow, id: u64, erasure: Option<&Erasure>, encrypted: Option<String>) -> Result<Self, Failure> {
-        let (source_id, records) = (rows::id_of(row)?, erasure.map(|it| it.records.as_slice()).unwrap_or_default());
+        let (source_id, records) = (rows::id_of(row)?, erasure.map_or_default(|it| it.records.as_slice()));
         Ok(Self {
             erasure: format!("{id:016x}"),
             source: rows::name(row).to_owned(),

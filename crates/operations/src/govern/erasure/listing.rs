@@ -232,7 +232,7 @@ impl ErasureLine {
             }
         };
         let indefinite = |why: &str| ("indefinite", format!("no expiry date: {why}"));
-        let rules = state.policy.as_ref().map(crate::govern::policy::format::keep).unwrap_or_default();
+        let rules = state.policy.as_ref().map_or_default(crate::govern::policy::format::keep);
         let delay = if self.copies.delay_ms > 0 { " and a depot's deletion delay" } else { "" };
         let cause = |time| {
             if locked == Some(time) {

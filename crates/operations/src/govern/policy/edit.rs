@@ -10,11 +10,7 @@ use super::{BadValue, Terms};
 impl Terms {
     /// The text of a setting; empty if it has no value.
     pub fn get(&self, key: &str) -> String {
-        self.lines()
-            .into_iter()
-            .find(|(name, value)| *name == key && value != "-")
-            .map(|(_, it)| it)
-            .unwrap_or_default()
+        self.lines().into_iter().find(|(name, value)| *name == key && value != "-").map_or_default(|(_, it)| it)
     }
 
     /// Sets what [`Self::get`] returns. An empty text removes a setting that is optional.

@@ -156,13 +156,11 @@ pub fn summary(policy: &BackupPolicy) -> String {
     let when = every.map_or_else(|| format!("at {}", at.unwrap_or_default()), |every| format!("every {every}"));
     let when = if policy.is_continuous() { format!("{when} and a continuous journal") } else { when };
     let copies = plural(policy.copies.into(), "copy", "copies");
-    let standby = policy.standby.as_ref().map(|agent| format!(", standby {}", agent.as_str())).unwrap_or_default();
+    let standby = policy.standby.as_ref().map_or_default(|agent| format!(", standby {}", agent.as_str()));
     let forbidden =
         policy.forbidden.iter().chain(policy.defaults.iter().flat_map(|it| &it.forbidden)).cloned().collect();
-    let except = Some(self::jurisdictions(&forbidden))
-        .filter(|it| !it.is_empty())
-        .map(|it| format!(" but not {it}"))
-        .unwrap_or_default();
+    let except =
+        Some(self::jurisdictions(&forbidden)).filter(|it| !it.is_empty()).map_or_default(|it| format!(" but not {it}"));
     format!("{when}, RPO {}, {copies} in {}{except}{standby}", duration(policy.rpo_s), jurisdictions.join(", "))
 }
 

@@ -89,7 +89,7 @@ impl<'a> Text<'a> {
     pub(super) fn retention(self) -> Result<(Retention, TagRules), BadValue> {
         let mut tags = TagRules::new();
         let preset = self.part.split(',').next().and_then(|first| presets::named(first.trim()));
-        let mut kept = preset.map(|preset| preset.retention).unwrap_or_default();
+        let mut kept = preset.map_or_default(|preset| preset.retention);
         let mut seen = BTreeSet::new();
         for part in self.part.split(',').skip(preset.iter().len()) {
             let here = self.part(part);

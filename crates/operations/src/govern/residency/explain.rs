@@ -87,7 +87,7 @@ impl LockStatus {
             .and_then(|it| Some((Suspect::Agent(it.agent.parse().ok()?), format!("agent {}", it.name))));
         let depots = topology.located_depots().filter(|(_, it, _)| it.state != "lost");
         for (host, name) in depots.map(|(id, it, _)| (Suspect::Depot(id), format!("depot {}", it.name))).chain(agent) {
-            let report = state.reports.iter().find(|(by, _)| *by == host).map(|(_, it)| *it).unwrap_or_default();
+            let report = state.reports.iter().find(|(by, _)| *by == host).map_or_default(|(_, it)| *it);
             match report.rejected {
                 Some(fault) => status.rejected_by.push(format!("{name}: {fault}")),
                 None if report.lock_version == version => status.pinned_by.push(name),

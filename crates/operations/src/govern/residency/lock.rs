@@ -115,7 +115,7 @@ impl LockPlan {
         Ok(Self {
             source: name,
             rules: lock.policy.rules.clone(),
-            changes: current.map(|before| changes(&before, &lock)).unwrap_or_default(),
+            changes: current.map_or_default(|before| changes(&before, &lock)),
             unchanged,
             lock: LockStatus { version: lock.version, key_id, ..LockStatus::default() },
             depots: depot_rulings(&topology, &Residency { policy: lock.policy, lock: None }),

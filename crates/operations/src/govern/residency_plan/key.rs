@@ -31,7 +31,7 @@ impl PolicyKey {
         let next = "Give the file that `strongroom policy lock --create-key` has created.";
         let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_string(&mut text));
         read.map_err(|error| Failure::because(Code::WrongKey, &what, error).advise(next))?;
-        let digits = text.strip_prefix(HEADING).map(str::trim).unwrap_or_default();
+        let digits = text.strip_prefix(HEADING).map_or_default(str::trim);
         hex::decode_to_slice(digits, seed.as_mut_slice())
             .map_err(|_| Failure::because(Code::WrongKey, what, "it is not a policy key").advise(next))?;
         Ok(Self(seed))

@@ -24,7 +24,7 @@ pub(crate) fn sign(lock: &Lock, key: &SigningKey) -> Result<SignedLock, Failure>
 pub(crate) fn signed_by(current: &SignedLock, source: SourceId, name: &str, key: &SigningKey) -> Result<Lock, Failure> {
     let (found, expected) = (key.verifying_key().id(), current.key_id());
     current.verify(source).ok().filter(|_| expected == Some(found)).ok_or_else(|| {
-        let expected = expected.map(text::short).unwrap_or_default();
+        let expected = expected.map_or_default(text::short);
         let what =
             format!("the policy of {name} is locked with key {expected}, and this is key {}", text::short(found));
         Failure::new(Code::PolicyLocked, what)

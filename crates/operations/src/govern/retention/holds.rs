@@ -71,7 +71,7 @@ impl HoldLine {
         let covers = match hold.scope {
             Scope::Source => "all snapshots".to_owned(),
             Scope::Snapshot(_) => {
-                format!("snapshot {}", covered.next().map(|it| text::short(it.snapshot)).unwrap_or_default())
+                format!("snapshot {}", covered.next().map_or_default(|it| text::short(it.snapshot)))
             }
             Scope::Period { from, until } => {
                 let ends = [("from", from), ("until", until)].into_iter();

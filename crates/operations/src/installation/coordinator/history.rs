@@ -111,7 +111,7 @@ pub fn search(
 pub(crate) fn attachment(coordinator: &mut Coordinator, selection: Selection, number: u64) -> Result<Vec<u8>, Failure> {
     let request = FindEventsRequest { from: number, is_single: true, ..selection.request() };
     let page = coordinator.read(UNREADABLE, |rpc| find(rpc, request)).map_err(with_role_advice)?;
-    Ok(page.and_then(|mut page| page.events.pop()).map(|it| it.attachment).unwrap_or_default())
+    Ok(page.and_then(|mut page| page.events.pop()).map_or_default(|it| it.attachment))
 }
 
 /// Returns the position from which the leader could not search, if it is too old.

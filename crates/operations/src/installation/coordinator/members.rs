@@ -142,12 +142,12 @@ impl Membership {
 /// The leader's status. Other members redirect to it.
 pub async fn ask_leader(mut client: OperatorsClient<Channel>) -> Said<StatusReply> {
     let status = client.status(StatusRequest {}).await?.into_inner();
-    let leader = status.standing.as_ref().map(|standing| standing.leader.clone()).unwrap_or_default();
+    let leader = status.standing.as_ref().map_or_default(|standing| standing.leader.clone());
     if leader == status.member {
         return Ok(Ok(status));
     }
     let known = status.members.iter().find(|member| member.member == leader);
-    let address = known.map(|member| member.api_address.clone()).unwrap_or_default();
+    let address = known.map_or_default(|member| member.api_address.clone());
     Ok(Err(v1::Failure {
         code: "not-leader".to_owned(),
         class: Class::Retry.into(),

@@ -76,7 +76,7 @@ pub fn create(client: &Client, request: &CreateRequest<'_>) -> Result<Created, F
         selected.iter().map(|it| coordinator.absorbing(&it.newest.source.to_string()).unwrap_or_default()).collect();
     drop(coordinator);
     selected.iter_mut().zip(&absorbing).try_for_each(|(it, absorbing)| it.select_segments(client, absorbing))?;
-    let in_base = base.map(|(id, index)| index.holders(id)).unwrap_or_default();
+    let in_base = base.map_or_default(|(id, index)| index.holders(id));
     let Contents { sources, documents, bytes } = Contents::of(&selected, countries, &in_base)?;
     let index = Index { jurisdiction: places.destination.jurisdiction, sources };
     let json = serde_json::to_vec(&index).attempt(|| "can't encode the bundle's index")?;

@@ -84,7 +84,7 @@ pub fn ranked<'a>(client: &Client, dashboard: &'a Dashboard) -> Result<Vec<Probl
     let mut agents = BTreeMap::new();
     if dashboard.findings.iter().any(|it| it.kind == AGENT_DOWN) {
         for (source, row) in Coordinator::look(client)?.sources()? {
-            let id = row.facts.map(|facts| hex::encode(facts.agent)).unwrap_or_default();
+            let id = row.facts.map_or_default(|facts| hex::encode(facts.agent));
             agents.extend(
                 dashboard.overview.agents.iter().find(|it| it.agent == id).map(|it| (source, it.name.as_str())),
             );

@@ -138,7 +138,7 @@ impl Hosts {
                 has_room: has_room(free_bytes, newest_held > 0, row.live_bytes),
                 newest_held,
                 packs_held: 0,
-                tie_breaker: depot.depot.parse().map(|depot| tie_breaker(source, depot)).unwrap_or_default(),
+                tie_breaker: depot.depot.parse().map_or_default(|depot| tie_breaker(source, depot)),
             }
         };
         let standby = policy.standby.as_ref().map(Label::as_str).and_then(|name| self.topology.agent_named(name));

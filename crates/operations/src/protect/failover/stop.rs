@@ -45,7 +45,7 @@ pub fn stop(client: &Client, region: Option<&str>, source: Option<&str>, is_plan
             continue;
         }
         if !is_plan {
-            let to = row.facts.as_ref().map(|facts| facts.agent.clone()).unwrap_or_default();
+            let to = row.facts.as_ref().map_or_default(|facts| facts.agent.clone());
             let cancel = MoveSource { source: bytes(&row.source)?, to, step: Some(Step::Cancel(CancelMove {})) };
             coordinator.execute(Command::MoveSource(cancel), &format!("the move of {name} was not cancelled"))?;
         }

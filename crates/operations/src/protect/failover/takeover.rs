@@ -213,7 +213,7 @@ impl Takeover {
         let restore_as = cx.restore_login.map(|login| login.at(cx.client, &target)).transpose()?;
         let report = MoveReport {
             source: source.to_owned(),
-            from: from.map(|it| it.name.clone()).unwrap_or_default(),
+            from: from.map_or_default(|it| it.name.clone()),
             to: agent.clone(),
             target: cx.client.redact(&target.url),
             ..MoveReport::default()
@@ -309,7 +309,7 @@ impl Takeover {
         if self.is_resumed {
             return Ok(());
         }
-        let from = self.row.facts.as_ref().map(|facts| facts.agent.clone()).unwrap_or_default();
+        let from = self.row.facts.as_ref().map_or_default(|facts| facts.agent.clone());
         self.step(cx, Step::Fence(FenceAgent { from, is_failover: cx.region.is_some() }), "was not fenced")?;
         cx.client
             .observer

@@ -19,7 +19,7 @@ impl BadFiles {
 
     /// The first failure, on one line.
     pub(super) fn first(&self) -> String {
-        self.0.first().map(|it| it.chain().join(": ")).unwrap_or_default()
+        self.0.first().map_or_default(|it| it.chain().join(": "))
     }
 
     /// Fails if any of the `total` files is bad. `outcome` says what has become of the others.

@@ -153,7 +153,7 @@ impl<'a> Destination<'a> {
     /// Marks the new dumps that retention would forget, and returns the earlier snapshots that it would. `copies` are
     /// stored again among the new dumps.
     pub(super) fn forecast(&self, dumps: &mut [DumpReport], copies: &[Entry]) -> Vec<SnapshotId> {
-        let mut history = self.existing.as_ref().map(|it| it.history.clone()).unwrap_or_default();
+        let mut history = self.existing.as_ref().map_or_default(|it| it.history.clone());
         let mut new: Vec<_> = dumps.iter_mut().filter(|it| !it.already_imported).map(|it| (it.taken, Ok(it))).collect();
         new.extend(copies.iter().map(|it| (it.taken, Err(it.snapshot))));
         new.sort_by_key(|(taken, _)| *taken);

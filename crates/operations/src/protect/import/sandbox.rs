@@ -136,7 +136,7 @@ impl<'a> Dump<'a> {
     /// What identifies its contents. The databases of one file differ.
     pub(super) fn digest(&self) -> String {
         let has_others = self.header.metadata.findings.iter().any(|it| it.subject == OTHER_DATABASES);
-        let database = self.file.database().filter(|_| has_others).map(|it| format!("/{it}")).unwrap_or_default();
+        let database = self.file.database().filter(|_| has_others).map_or_default(|it| format!("/{it}"));
         format!("{}{database}", self.file.digest)
     }
 

@@ -59,7 +59,7 @@ impl<'a, 'p> Store<'a, 'p> {
         };
         while let Some(entry) = copies.pop_front_if(|it| end.is_none_or(|end| it.taken < end)) {
             self.place.client.observer.remark(&format!("Storing the dump of {} again.", text::time(entry.taken)));
-            let digest = self.destination.dump_of(&entry).map(|it| it.digest.clone()).unwrap_or_default();
+            let digest = self.destination.dump_of(&entry).map_or_default(|it| it.digest.clone());
             let (mut scratch, staged) = self.place.restore(&entry)?;
             self.capture(digest, staged)?;
             scratch.remove().attempt(|| "can't remove the sandbox")?;

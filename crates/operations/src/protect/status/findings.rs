@@ -86,7 +86,7 @@ fn sources(overview: &Overview) -> Vec<Finding> {
             findings
                 .push(Finding { gravity: Gravity::Breach, ..Finding::attention(RPO_BREACHED, about(), what, next) });
         } else if it.debt_ms > 0 {
-            let why = it.because.as_deref().map(|because| format!("; {}", reason(because))).unwrap_or_default();
+            let why = it.because.as_deref().map_or_default(|because| format!("; {}", reason(because)));
             let late = rough(it.debt_ms);
             let what = if it.protected {
                 format!("its newest protected snapshot exceeds the RPO by {late}{why}")
@@ -123,7 +123,7 @@ fn sources(overview: &Overview) -> Vec<Finding> {
 fn failed_run(source: &SourceSeen, is_room: bool) -> Option<Finding> {
     let run = source.last_failure.as_ref()?;
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    let when = run.ended.map(|ended| format!(" at {}", text::time(ended))).unwrap_or_default();
+    let when = run.ended.map_or_default(|ended| format!(" at {}", text::time(ended)));
     let attempt = match (source.next_start, source.because.as_deref()) {
         _ if source.running.is_some() => "The next attempt is running".to_owned(),
         _ if is_room => "No attempt follows until `strongroom up` is running".to_owned(),

@@ -189,7 +189,7 @@ fn source(it: SourceRow, forecast: &Forecast) -> SourceSeen {
         retention: it.retention.map(Into::into),
         residency: it.residency.map(Into::into),
         drills: it.drills.into_iter().map(Into::into).collect(),
-        name: facts.map(|facts| facts.name).unwrap_or_default(),
+        name: facts.map_or_default(|facts| facts.name),
         source,
         protected: is_protected,
         age_ms: is_protected.then_some(cut_age_ms),
@@ -255,7 +255,7 @@ fn depot(row: DepotRow, forecast: &Forecast) -> DepotSeen {
     let known = forecast.depot(&depot).filter(|it| it.state != "unknown");
     let (liveness, silent_ms) = known.map(|it| (it.state.clone(), it.silent_ms)).unzip();
     let (flapping, verifying, free_bytes) =
-        known.map(|it| (it.is_flapping, it.is_unverified, it.free_bytes)).unwrap_or_default();
+        known.map_or_default(|it| (it.is_flapping, it.is_unverified, it.free_bytes));
     DepotSeen {
         depot,
         name,

@@ -72,7 +72,7 @@ fn judge(name: &str, refresh: Option<&DrillResult>, snapshots: &[SnapshotRow], n
         );
         Some(Finding::attention(kind, format!("source {name}"), what, next))
     };
-    let time = refresh.map(|it| text::time(WallTime(it.wall_us))).unwrap_or_default();
+    let time = refresh.map_or_default(|it| text::time(WallTime(it.wall_us)));
     match refresh.and_then(|it| it.failed.first()).map(|it| it.to_uppercase()) {
         Some(code) if code.eq_ignore_ascii_case(reported::MODIFIED) => {
             let what = format!("somebody else wrote to its warm standby, which was corrected at {time}");

@@ -36,8 +36,7 @@ impl<'a> ClassSummary<'a> {
     }
 
     pub(super) fn add(&mut self, before: Option<&Row>, after: Option<&Row>) -> Result<(), ViewError> {
-        let mut fields =
-            before.zip(after).map(|(before, after)| self.comparison.fields(before, after)).unwrap_or_default();
+        let mut fields = before.zip(after).map_or_default(|(before, after)| self.comparison.fields(before, after));
         for field in fields.iter_mut().filter(|it| self.fields.len() >= FIELDS_MAX && !self.fields.contains_key(*it)) {
             if let Some(dot) = field.find('.') {
                 field.replace_range(dot.., ".*");

@@ -114,7 +114,7 @@ fn write(
     let job = ExportJob { view: &view, class: only, format: Format::JsonLines, masker, progress: &progress };
     let (records, guarded) =
         with_dump(&job, |dump| lines(dump, class.schema(), request.is_verbatim, out)).map_err(super::failed)?;
-    super::report(client, &check.map(|it| it.result(false)).unwrap_or_default());
+    super::report(client, &check.map_or_default(|it| it.result(false)));
     if guarded > 0 {
         let values = text::plural(guarded, "value", "values");
         client.warn(format!(

@@ -139,7 +139,7 @@ fn table(
         return Err(Failure::new(Code::NotFound, format!("no record of {} is selected", class.name()))
             .advise("See the classes with `strongroom show SNAPSHOT`, and their changes with `strongroom diff`."));
     }
-    super::report(client, &check.map(|it| it.result(false)).unwrap_or_default());
+    super::report(client, &check.map_or_default(|it| it.result(false)));
     table.warnings.iter().for_each(|warning| client.warn(warning));
     let guarded = table.rows.iter().flatten().filter(|value| csv::is_formula(value)).count() as u64;
     if guarded > 0 && !request.is_verbatim {
@@ -164,7 +164,7 @@ fn normalized(view: &SnapshotView<'_, DepotStore>, selector: &str) -> String {
     let Ok(class) = view.class(&facet.to_ascii_uppercase()) else { return selector.to_owned() };
     let is_name = !text.contains('=') && text.contains(char::is_alphabetic) && !is_key(&class, text);
     let column = ["fullName", "name"].into_iter().find(|it| is_name && class.schema().column_named(it).is_some());
-    format!("{}:{}{text}", class.name(), column.map(|it| format!("{it}=")).unwrap_or_default())
+    format!("{}:{}{text}", class.name(), column.map_or_default(|it| format!("{it}=")))
 }
 
 /// The one class of a request, and the keys of its `records`.

@@ -91,8 +91,7 @@ impl Hit<'_, '_> {
             (self.class.vocabularies, &self.class.terms, self.rows);
         let sides = [old.map(|row| earlier.describe(old_terms, row)), new.map(|row| later.describe(new_terms, row))];
         let change = |field: &String| {
-            let [before, after] =
-                sides.each_ref().map(|side| side.as_ref().map(|it| it.value(field)).unwrap_or_default());
+            let [before, after] = sides.each_ref().map(|side| side.as_ref().map_or_default(|it| it.value(field)));
             FieldChange { field: field.clone(), before, after }
         };
         let fields = if self.kind == RecordChange::Changed {
@@ -276,7 +275,7 @@ pub fn write_table(
     write(&["class", "key", "name", "change", "field", "before", "after", "by", "time"])?;
     let mut visit = |hit: &Hit<'_, '_>| {
         let Some(ChangedRecord { record, kind, fields, users, time }) = hit.describe() else { return Ok(()) };
-        let (users, time) = (Vec::from_iter(users).join(", "), time.map(WallTime::to_rfc3339).unwrap_or_default());
+        let (users, time) = (Vec::from_iter(users).join(", "), time.map_or_default(WallTime::to_rfc3339));
         fields.iter().try_for_each(|it| {
             let texts = [&record.key, &record.name, &it.before.text, &it.after.text];
             let [key, name, before, after] = texts.map(|text| text.as_deref().unwrap_or_default());

@@ -52,7 +52,7 @@ impl CatalogSource {
         let signers = signers.collect::<Result<_, _>>().map_err(|_| odd())?;
         let has_tombstones = row.retention.as_ref().is_some_and(|it| it.has_tombstones);
         let state = has_tombstones.then(|| coordinator.retention(&row.source)).transpose()?;
-        let tombstones = state.map(|it| it.deletions.tombstones()).unwrap_or_default();
+        let tombstones = state.map_or_default(|it| it.deletions.tombstones());
         Ok(Self {
             id: row.source.parse().map_err(|_| odd())?,
             name: facts.name.clone(),

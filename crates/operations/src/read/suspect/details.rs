@@ -78,7 +78,7 @@ impl SuspectChange {
         let before_gap = journal.as_ref().and_then(|it| it.gap.as_ref().and(it.until));
         let from = before_gap.map(|time| format!("{source} --at {time}")).or(comparison.previous.map(text::short));
         let previous = || reader.decryptor().body(manifests.select(&comparison.previous?.to_string()).ok()?).ok();
-        let empty = || previous().map(|previous| dropped_empty_tables(&previous, &body)).unwrap_or_default();
+        let empty = || previous().map_or_default(|previous| dropped_empty_tables(&previous, &body));
         let undrop = undrop_options(&comparison, empty).zip(from).filter(|_| has_table_definitions(&body));
         let undrop = undrop.map(|(options, from)| format!("strongroom restore {from} {options} --to {}", target()));
         let has_undrop = undrop.is_some() && can_revert;

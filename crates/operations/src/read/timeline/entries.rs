@@ -54,7 +54,7 @@ impl EntrySelection<'_> {
         let change = log.change(record, stated)?;
         let own_key = change.record.strip_prefix(log.class.name()).filter(|_| !log.holds_versions());
         let own_key = if self.are_last_edits { Some(change.record.as_str()) } else { own_key };
-        let what = Some(&change.what).filter(|_| log.class.schema().is_keyless());
+        let what = log.class.schema().is_keyless().then_some(&change.what);
         let identity =
             BuildHasherDefault::<DefaultHasher>::default().hash_one((stated.lo.0, own_key, what, &entry.key));
         let change = TimelineChange {

@@ -106,7 +106,7 @@ impl Writer<'_> {
             let written = self.collect(&selected, &selected.filter).and_then(|changes| {
                 selected.events.keep_known(&mut taken, &changes);
                 let all = taken.as_ref().filter(|_| position.number == position.count);
-                let remainder = all.map(|all| self.remainder(&selected, all)).unwrap_or_default();
+                let remainder = all.map_or_default(|all| self.remainder(&selected, all));
                 self.write(&changes, remainder, position.is_preview, earlier)
             });
             match written {
@@ -163,7 +163,7 @@ impl Writer<'_> {
         let RevertRequest { values, ignored_columns, on_conflict, .. } = *request;
         let (edited, blocked) = session::rules(on_conflict.or(Some(ConflictRule::Skip)), OnConflict::Skip);
         let policy = Policy { changed: edited, blocked, remake: true, overwrite_needed: false };
-        let (rules, later) = (profile.map(|it| it.references.clone()).unwrap_or_default(), Later { reader, head });
+        let (rules, later) = (profile.map_or_default(|it| it.references.clone()), Later { reader, head });
         let baseline = self.baseline.as_ref().map(OpenSnapshot::view).transpose()?;
         let records = FromSnapshot::new(&view, baseline.as_ref(), &rules, Asked::default(), policy)
             .and_then(|it| it.with_profile(profile));

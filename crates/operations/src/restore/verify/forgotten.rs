@@ -9,7 +9,7 @@ use strongroom_retention::Sequences;
 
 /// The forgotten snapshots of a source on which no retained one is based.
 fn unneeded(heads: &Heads, source: SourceId) -> Sequences {
-    let forgotten = heads.tombstones.get(&source).map(|it| it.forgotten.ranges()).unwrap_or_default();
+    let forgotten = heads.tombstones.get(&source).map_or_default(|it| it.forgotten.ranges());
     let full: Sequences = heads
         .of_source(source)
         .map(VerifiedManifest::head)

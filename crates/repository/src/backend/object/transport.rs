@@ -50,7 +50,7 @@ impl Transport {
     pub(super) fn new(location: &ObjectLocation) -> Result<Self> {
         let bundle = std::env::var_os(CA_BUNDLE).filter(|path| location.service == Service::S3 && !path.is_empty());
         let bundle = bundle.filter(|_| location.ca_file.is_none());
-        let bundle = bundle.map(|path| read_bundle(Path::new(&path))).unwrap_or_default();
+        let bundle = bundle.map_or_default(|path| read_bundle(Path::new(&path)));
         let options = ClientOptions::new()
             .with_allow_http(location.allow_http)
             .with_connect_timeout(CONNECT)

@@ -123,7 +123,7 @@ impl Scan<'_> {
         for row in surplus {
             *copies.entry(row.digest).or_default().get_mut() += 1;
         }
-        let take = |left: &AtomicUsize| left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1));
+        let take = |left: &AtomicUsize| left.try_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1));
         let tasks: Vec<Task> = self.tasks().into_iter().filter(|task| task.stored == stored).collect();
         let parts = self.run(&tasks, |lane, task, class| {
             let mut rows = Vec::new();

@@ -104,7 +104,7 @@ impl Selection<'_, '_> {
                 Some(member.as_ref().map_or_else(|| column.clone(), |member| format!("{column}.{member}")))
             };
             match node.origin {
-                Some(Origin::Field) => Written::Fields(filter.map(|it| it.fields.clone()).unwrap_or_default()),
+                Some(Origin::Field) => Written::Fields(filter.map_or_default(|it| it.fields.clone())),
                 Some(_) => Written::All,
                 None if node.live().is_some_and(|it| change.fate == Fate::Removed || *it == node.row) => Written::All,
                 None if node.fields.is_empty() => Written::Nothing,

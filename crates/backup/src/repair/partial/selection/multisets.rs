@@ -154,7 +154,7 @@ impl Selection<'_, '_> {
         if node.live().is_some() || node.origin.is_none() {
             return Ok(pushed);
         }
-        let ordinals = table.copies.borrow_mut().get_mut(&values).map(|it| it.take_missing(node)).unwrap_or_default();
+        let ordinals = table.copies.borrow_mut().get_mut(&values).map_or_default(|it| it.take_missing(node));
         if self.gathered.triples.len() + ordinals.len() > RECORDS_MAX {
             return Err(too_much());
         }

@@ -139,7 +139,7 @@ impl Selection<'_, '_> {
             let columns = schema.columns.iter().filter(is_usable);
             columns.filter(|it| is_wanted(it) && !class.rule.is_derived(&it.name)).collect()
         };
-        let declared = self.inputs.profile.map(|it| it.facts(&schema.name).natural_keys).unwrap_or_default();
+        let declared = self.inputs.profile.map_or_default(|it| it.facts(&schema.name).natural_keys);
         let mut sets: Vec<Vec<&Column>> = Vec::new();
         for names in &declared {
             let columns = names.iter().map(|name| schema.column_ignoring_case(name).filter(is_usable));

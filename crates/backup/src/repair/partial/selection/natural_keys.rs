@@ -157,7 +157,7 @@ impl Selection<'_, '_> {
         };
         let names: Vec<ColumnId> = usable().filter(is_name).map(|it| it.id).collect();
 
-        let mut declared = self.inputs.profile.map(|it| it.facts(&schema.name).natural_keys).unwrap_or_default();
+        let mut declared = self.inputs.profile.map_or_default(|it| it.facts(&schema.name).natural_keys);
         declared.push(self.inputs.related.names_of_types(&schema.name));
         let mut keys = Vec::new();
         for declared in declared {

@@ -91,7 +91,7 @@ fn a_class_that_stays_as_it_is_gets_no_next_file() {
     }
     writer.finish().unwrap();
     assert!(!disk.exists(NEXT).unwrap());
-    assert!(read(&disk, PRESENT).unwrap() == (old, nodes));
+    assert_eq!(read(&disk, PRESENT).unwrap(), (old, nodes));
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_file_that_was_cut_off_is_never_taken_for_whole() {
     let old: Vec<LeafEntry> = (0..3).map(|n| leaf(n, 40)).collect();
     let whole = (old.clone(), write(&disk, &old));
     let bytes = disk.read(PRESENT, u64::MAX).unwrap();
-    assert!(read(&disk, PRESENT).unwrap() == whole);
+    assert_eq!(read(&disk, PRESENT).unwrap(), whole);
     for len in 0..bytes.len() {
         let path = format!("cut-{len}");
         put_file(&disk, &path, &bytes[..len]);
@@ -137,5 +137,5 @@ fn a_file_for_which_there_is_no_space_is_not_begun() {
     assert!(matches!(failed, IndexError::Disk(DiskError::NoSpace { .. })), "{failed:?}");
     assert!(!disk.exists(NEXT).unwrap());
     writer.give_up();
-    assert!(read(&*disk, PRESENT).unwrap() == (old, nodes));
+    assert_eq!(read(&*disk, PRESENT).unwrap(), (old, nodes));
 }

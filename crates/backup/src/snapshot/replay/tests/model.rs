@@ -108,7 +108,7 @@ impl Model {
         self.rows(class).push(new.clone());
         let (row, unchanged) =
             if keeps_note { (logged(&new[..2]), vec![ColumnId(3)]) } else { (logged(&new), Vec::new()) };
-        let old = Some(identity).filter(|_| class == KEYLESS || !keeps_key || self.below(2) == 0);
+        let old = (class == KEYLESS || !keeps_key || self.below(2) == 0).then_some(identity);
         (Operation::Update { old, row, unchanged }, new[0].take())
     }
 

@@ -100,7 +100,7 @@ impl WarmStandbyChange {
         // A file that can't be read is replaced.
         let renewed = |saved: Result<Option<Saved>, Failure>| {
             let saved = saved.ok().flatten().filter(|it| it.source == source);
-            let (database, attempted) = saved.map(|it| (it.database, it.attempted)).unwrap_or_default();
+            let (database, attempted) = saved.map_or_default(|it| (it.database, it.attempted));
             Ok(Some(Saved { source, access, database, attempted }))
         };
         let Some(standby) = WarmStandby::lock_with(folder, name, renewed)? else { return Ok(()) };
