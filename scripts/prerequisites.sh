@@ -10,9 +10,9 @@ readonly DENY_WHEELS="ae708f458c23ce1eecfd8f169befbb47424bdc21ecf0965e36db3b1d98
 0e42259c537b2432f5655b3413940e899906033354c5838e367c6837b467a141"
 
 # A server for tests, a package of npm.
-readonly AZURITE_VERSION=3.37.0
+readonly AZURITE_VERSION=3.38.0
 # For the tests of the console: a driver for Chromium, an OpenID Connect provider, a linter and an accessibility checker.
-readonly BROWSER_PACKAGES="playwright-core@1.64.1 oidc-provider@9.16.1 oxlint@1.16.0 axe-core@4.14.1"
+readonly BROWSER_PACKAGES="playwright-core@1.66.1 oidc-provider@9.17.0 oxlint@1.101.0 axe-core@4.14.2"
 # A server for tests, a package of conda-forge.
 readonly SEAWEEDFS_VERSION=4.18
 # A key provider, also from conda-forge.
@@ -123,6 +123,10 @@ require_toolchain() {
     has cargo || note_missing required Rust "not installed" "install it with rustup (https://rustup.rs)"
     cargo fmt --version >/dev/null 2>&1 || note_missing required rustfmt "not installed" "rustup component add rustfmt"
     cargo clippy --version >/dev/null 2>&1 || note_missing required clippy "not installed" "rustup component add clippy"
+    local python
+    python=$(<.python-version)
+    python3 -c "import sys; sys.exit(sys.version_info < (${python/./, }))" 2>/dev/null ||
+        note_missing required "Python $python" "python3 is older or missing" "install it (https://www.python.org), and put it first on the PATH"
     if ! has cc || { is_chosen fuzz && ! has c++; }; then
         require_debian_packages build-essential
     fi
@@ -174,7 +178,7 @@ require_for_part() {
     [[ ! -f deploy/$1/requirements.txt ]] || require_python_packages optional "$CACHE/$1" "deploy/$1/requirements.txt"
 }
 
-# Each Python application has its own virtual environment. NetBox needs a newer Python than Debian 12 has.
+# Each Python application has its own virtual environment. They share a Python that all of them support.
 require_applications() {
     local name tools=$CACHE/applications-tools
     require_conda_packages "the tools for deploy/applications" "$tools" "${APPLICATION_TOOLS[@]}"
@@ -309,7 +313,8 @@ install_wheel() {
 
 # require_python_packages required|optional DIRECTORY REQUIREMENTS [PIP_OPTION...]
 require_python_packages() {
-    cmp -s "$3" "$2/installed.txt" || provide "$1" "the Python packages of $3" pip \
+    cmp -s "$3" "$2/installed.txt" && [[ $("$2/bin/python" --version 2>&1) == "$(python3 --version)" ]] && return 0
+    provide "$1" "the Python packages of $3" pip \
         "python3 -m venv $2 && $2/bin/pip install -r ${*:3} && cp $3 $2/installed.txt" install_python_packages "${@:2}"
 }
 

@@ -66,7 +66,7 @@ class Machine:
     def remove(self) -> None:
         self.holder.communicate()
 
-    def block(self, other: "Machine") -> None:
+    def block(self, other: Machine) -> None:
         self.ip("neighbour", "replace", other.address, "lladdr", NOBODY, "dev", "eth0", "nud", "permanent")
 
     def unblock(self) -> None:

@@ -93,7 +93,7 @@ def main() -> None:
         walk(world, order, report)
     except ViolationError as violation:
         report.rule, report.message = violation.rule, str(violation)
-    except (RefusedError, RuntimeError, OSError, LookupError):
+    except RefusedError, RuntimeError, OSError, LookupError:
         report.rule, report.message = "walk", traceback.format_exc()
     if not world.application.thread.is_alive():
         report.rule, report.message = "walk", "the application has failed"

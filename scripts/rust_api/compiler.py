@@ -19,7 +19,7 @@ class Build:
     dependencies: dict[str, list[Path]]
 
     @classmethod
-    def of(cls, checkout: Path, *command: str) -> "Build":
+    def of(cls, checkout: Path, *command: str) -> Build:
         """Runs a Cargo command on the whole workspace, and collects its libraries."""
         cargo = ["cargo", *command, "--workspace", "--locked", "--quiet", "--message-format=json-render-diagnostics"]
         output = subprocess.run(cargo, cwd=checkout, check=True, stdout=subprocess.PIPE, text=True).stdout

@@ -24,7 +24,7 @@ class Generics:
     others: tuple[tuple[str, str], ...] = ()
     predicates: tuple[str, ...] = ()
 
-    def __add__(self, other: "Generics") -> "Generics":
+    def __add__(self, other: Generics) -> Generics:
         return Generics(
             self.lifetimes + other.lifetimes, self.others + other.others, self.predicates + other.predicates
         )
