@@ -153,11 +153,14 @@ impl Site {
         });
     }
 
-    /// Orders runs until there are so many snapshots, protected or not.
+    /// Orders runs until there are so many snapshots, protected or not. One more run may be in progress then.
     pub(crate) fn run_until_committed(&self, name: &str, snapshots: usize) {
         self.daemons.wait_for("a new snapshot", |daemons| {
-            daemons.ask(&["schedule", "run", name]);
-            self.snapshots(name).len() >= snapshots
+            let is_reached = self.snapshots(name).len() >= snapshots;
+            if !is_reached {
+                daemons.ask(&["schedule", "run", name]);
+            }
+            is_reached
         });
     }
 

@@ -89,7 +89,10 @@ fn history_that_went_with_a_depot_is_reported_until_it_is_forgotten() {
     assert_prints(&site.daemons.ask(&["snapshots", "cmdb"]).done(), &["no copy"]);
     assert_prints(&site.daemons.ask(&["status"]).ended_with(1), &["can't be restored", "forget cmdb --damaged"]);
     site.daemons.ask(&["forget", "cmdb", "--damaged", "--yes"]).done();
-    assert!(site.snapshots("cmdb").iter().all(|it| it["places"] == json!(["v3"])));
+    // A further run may have been ordered, and its snapshot may still be on its way.
+    site.daemons.wait_for("only snapshots in the new depot", |_| {
+        site.snapshots("cmdb").iter().all(|it| it["places"] == json!(["v3"]))
+    });
     let status = site.daemons.ask(&["status", "--json"]).documents().remove(0);
     assert!(!status["findings"].to_string().contains("snapshots_lost"), "{status}");
 }
