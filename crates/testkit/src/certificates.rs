@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 use tempfile::TempDir;
 
 /// A certificate and its key, as PEM files hold them.
@@ -38,6 +38,7 @@ impl Authority {
     pub fn new(name: &str) -> Self {
         let mut params = params(name, &[]);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key = KeyPair::generate().unwrap();
         let certificate = params.self_signed(&key).unwrap().pem();
         let folder = tempfile::tempdir().unwrap();
@@ -58,6 +59,8 @@ impl Authority {
     /// A certificate under a common name, for hosts; changed as the caller likes.
     pub fn sign(&self, common: &str, hosts: &[&str], change: impl FnOnce(&mut CertificateParams)) -> Pair {
         let mut params = params(common, hosts);
+        // Python verifies strictly by default, and then requires this extension and the authority's key usage.
+        params.use_authority_key_identifier_extension = true;
         change(&mut params);
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap().pem();
