@@ -19,7 +19,8 @@ impl Http {
     /// The same with other headers in place of the login.
     pub fn try_send_with(self, headers: &str, method: &str, path: &str, body: &str) -> std::io::Result<(u16, String)> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
-        let head = format!("{headers}\r\nContent-Type: application/json\r\nConnection: close");
+        let content_type = if headers.contains("Content-Type:") { "" } else { "Content-Type: application/json\r\n" };
+        let head = format!("{headers}\r\n{content_type}Connection: close");
         let request = format!("{method} {path} HTTP/1.0\r\n{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         stream.write_all(request.as_bytes())?;
         let mut response = String::new();

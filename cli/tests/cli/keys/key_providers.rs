@@ -164,8 +164,8 @@ fn kms_keys_are_rotated_revoked_and_rescue_the_oldest_snapshot() {
     let Some(moto) = Emulator::moto(test, &settings) else { return };
     let kms = |operation: &str, body: Value| {
         let login = "AWS4-HMAC-SHA256 Credential=id/20260101/eu-central-1/kms/aws4_request";
-        let headers =
-            format!("Host: {}\r\nAuthorization: {login}\r\nX-Amz-Target: TrentService.{operation}", moto.address);
+        let protocol = format!("Content-Type: application/x-amz-json-1.1\r\nX-Amz-Target: TrentService.{operation}");
+        let headers = format!("Host: {}\r\nAuthorization: {login}\r\n{protocol}", moto.address);
         Http { port: moto.address.port() }.try_send_with(&headers, "POST", "/", &body.to_string()).unwrap().1
     };
     let [old, new] = [(); 2].map(|()| text_at(&kms("CreateKey", json!({})), "/KeyMetadata/Arn"));
