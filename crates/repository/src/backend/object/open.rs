@@ -80,7 +80,8 @@ fn google(location: &ObjectLocation, transport: Transport, clock: Arc<dyn Clock>
     let builder = builder.with_bucket_name(&location.bucket).with_client_options(transport.options.clone());
     let endpoint = builder.get_config_value(&GoogleConfigKey::BaseUrl);
     let endpoint = endpoint.as_deref().unwrap_or("https://storage.googleapis.com").trim_end_matches('/');
-    let builder = builder.with_retry(transport.retry.clone());
+    // Files are deleted one at a time, and not every endpoint accepts batch requests.
+    let builder = builder.with_retry(transport.retry.clone()).with_disable_bulk_delete(true);
     let plain = builder.clone().build().map_err(settings)?;
     let rest = Arc::new(RestClient {
         api: Api::Google(Arc::clone(plain.credentials())),
