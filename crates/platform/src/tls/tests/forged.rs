@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, KeyPair, PKCS_ECDSA_P384_SHA384, SanType,
+    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, KeyPair, PKCS_ECDSA_P256_SHA256,
+    PKCS_ECDSA_P384_SHA384, SanType,
 };
 use rustls::pki_types::UnixTime;
 use rustls::server::WebPkiClientVerifier;
@@ -91,7 +92,7 @@ fn an_issuer_cannot_sign_for_another_trust_domain() {
 #[test]
 fn a_self_signed_certificate_is_refused() {
     let world = World::new();
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
     let leaf = forged_params(&[operator(&world)], plain).self_signed(&key).unwrap();
     let alone = presented(vec![leaf.der().clone()], &key);
     refused(&world, &alone, &PeerRefused::ChainLength { found: 1 });

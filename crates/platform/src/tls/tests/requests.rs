@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use proptest::prelude::*;
-use rcgen::{KeyPair, PKCS_ECDSA_P384_SHA384, SanType};
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, SanType};
 
 use super::world::{Forger, NOW, World, forged_params, name, new_issuer, uri};
 use crate::rng::SimEntropy;
@@ -74,7 +74,7 @@ fn a_malformed_request_is_refused() {
         params.use_authority_key_identifier_extension = false;
         CertificateRequest::from_der(params.serialize_request(key).unwrap().der())
     };
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
     let refused = |names: &[SanType], source| {
         assert_eq!(request(names, &key).check(&id).err(), Some(RequestError::Name { source }));
     };

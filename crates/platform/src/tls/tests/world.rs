@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rcgen::{CertificateParams, DistinguishedName, DnType, Issuer as Signer, KeyPair, SanType};
+use rcgen::{CertificateParams, DistinguishedName, DnType, Issuer as Signer, KeyPair, PKCS_ECDSA_P256_SHA256, SanType};
 use rustls::client::ClientConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
 use rustls::server::ServerConfig;
@@ -170,7 +170,7 @@ impl Forger {
         names: &[SanType],
         change: impl FnOnce(&mut CertificateParams),
     ) -> (CertificateDer<'static>, KeyPair) {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
         let params = forged_params(names, change);
         let signer =
             Signer::from_ca_cert_pem(&self.certificate_pem, KeyPair::from_pem(&self.key_pem).unwrap()).unwrap();
