@@ -12,9 +12,10 @@ const TOOLS: &str =
 
 /// Stub programs that mimic a Debian host on which installing packages succeeds, but downloading the package with the
 /// SQL scripts fails.
-const DEBIAN: [(&str, &str); 5] = [
+const DEBIAN: [(&str, &str); 6] = [
     ("bin/cargo", "true"),
     ("bin/cc", "true"),
+    ("bin/python3", "[[ $* == *version_info* ]]"),
     ("bin/apt-get", "[ $1 = update ]"),
     ("bin/sudo", "shift; \"$@\""),
     ("scripts/install-packages.sh", "true"),
@@ -38,6 +39,7 @@ impl Checkout {
         for script in ["check", "ledger", "prerequisites", "servers"].map(|name| format!("scripts/{name}.sh")) {
             std::fs::copy(repository.join(&script), root.join(&script)).unwrap();
         }
+        std::fs::copy(repository.join(".python-version"), root.join(".python-version")).unwrap();
         let search_path = std::env::var_os("PATH").unwrap();
         for tool in TOOLS.split(' ') {
             let found = std::env::split_paths(&search_path).map(|path| path.join(tool)).find(|path| path.is_file());
@@ -136,7 +138,7 @@ fn missing_tools_are_listed_with_installation_instructions() {
 fn no_install_lists_everything_in_one_run() {
     let (code, output) = run(&[("bin/micromamba", "true")], "--no-install --full");
     assert!(code == Some(2) && !output.contains("installing"), "{output}");
-    let names = "rustup build-essential chromium cargo-nextest cargo-deny playwright-core linters.txt opensearch=2 \
+    let names = "rustup python.org build-essential chromium cargo-nextest cargo-deny playwright-core linters.txt opensearch=2 \
                  opensearch=3 mysql-server=8.4 mysql-server=9 kubernetes-helm zabbix-server-pgsql atlas.tar.gz";
     for name in names.split(' ') {
         assert!(output.contains(name), "{name}: {output}");
