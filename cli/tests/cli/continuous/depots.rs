@@ -97,6 +97,9 @@ fn slow_earlier_states_are_read_while_the_only_depot_with_the_newest_snapshot_is
         site.kill("d2");
         it.database.commit("INSERT INTO device VALUES (3)");
         site.run_until_committed("cmdb", site.snapshots("cmdb").len() + 1);
+        site.daemons.wait_for("the copy in the running depot", |_| {
+            site.snapshots("cmdb").pop().unwrap()["places"] == serde_json::json!(["d1"])
+        });
         site.kill("a1");
         site.kill("d1");
         site.start("d2");

@@ -87,6 +87,9 @@ fn history_that_went_with_a_depot_is_reported_until_it_is_forgotten() {
     site.daemons.wait_for("a protected snapshot", |_| site.snapshots("cmdb").pop().unwrap()["protected"] == true);
 
     assert_prints(&site.daemons.ask(&["snapshots", "cmdb"]).done(), &["no copy"]);
+    let oldest = site.snapshots("cmdb")[0]["snapshot"].as_str().unwrap().to_owned();
+    let read = site.daemons.ask(&["ls", &oldest, "--key", "keys/DE.key"]).ended_with(1);
+    assert!(read.err.contains("in a depot that is lost or removed"), "{}", read.err);
     assert_prints(&site.daemons.ask(&["status"]).ended_with(1), &["can't be restored", "forget cmdb --damaged"]);
     site.daemons.ask(&["forget", "cmdb", "--damaged", "--yes"]).done();
     // A further run may have been ordered, and its snapshot may still be on its way.

@@ -64,8 +64,8 @@ impl SnapshotReader {
         }
         client.installation().depots.require_key(client)?;
         let located = locate(client, selector)?;
-        let source = located.source;
-        let reader = Self::of_copies(client, located)?.with_readable_history(client, source, selector);
+        let (source, is_exact) = (located.source, depot_choice::is_id_of(selector, &located.wanted));
+        let reader = Self::open_copies(client, located, is_exact)?.with_readable_history(client, source, selector);
         reader.warn_of_missing_history(client, source);
         Ok(reader)
     }
@@ -126,8 +126,13 @@ impl SnapshotReader {
 
     /// Opens a source's repository in the first of these depots that has a snapshot.
     pub(crate) fn of_copies(client: &Client, located: Located) -> Result<Self, Failure> {
+        Self::open_copies(client, located, false)
+    }
+
+    /// With `is_exact`, earlier snapshots are of no use to the caller.
+    fn open_copies(client: &Client, located: Located, is_exact: bool) -> Result<Self, Failure> {
         let Located { source, name, wanted, listed, copies } = located;
-        let listed = listed.into_iter().map(|row| (row.snapshot.clone(), row)).collect();
+        let listed: BTreeMap<_, _> = listed.into_iter().map(|row| (row.snapshot.clone(), row)).collect();
         let mut last = Failure::new(Code::DepotUnreachable, format!("no depot holds snapshots of {name}"));
         let mut older: Option<(OpenRepository, _)> = None;
         let mut damaged = None;
@@ -175,6 +180,11 @@ impl SnapshotReader {
                 .any(|it| it.is_fault() && !matches!(it, Finding::MissingManifest { .. }))
             {
                 crate::installation::damage::check(client, source);
+            }
+            if is_exact
+                && let Some(failure) = listed.get(&wanted).and_then(|it| depot_choice::lack_of_copies(it, &name))
+            {
+                return Err(failure);
             }
             client.warn(format!("snapshot {wanted} of {name} is not in any reachable depot: using earlier snapshots"));
             return Ok(Self { repository, listed, origin: Origin::Depot(copy, copies) });

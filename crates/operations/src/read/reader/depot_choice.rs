@@ -2,6 +2,8 @@
 
 use std::cmp::Reverse;
 
+use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
 use strongroom_proto::operators::v1::{DepotRow, SnapshotRow};
 
 use crate::installation::coordinator::rows::is_in;
@@ -18,7 +20,29 @@ pub(crate) fn sort(holders: &mut [DepotRow], wanted: &SnapshotRow, snapshots: &[
 /// Whether the depots without `wanted` are tried too. Only an id needs that very snapshot; for other selectors it is
 /// the source's newest, whose depots may all be down.
 pub(crate) fn needs_earlier_snapshots(selector: &str, wanted: &SnapshotRow) -> bool {
-    wanted.places.is_empty() && !wanted.snapshot.starts_with(&selector.to_ascii_lowercase())
+    wanted.places.is_empty() && !is_id_of(selector, &wanted.snapshot)
+}
+
+/// Whether a selector is a snapshot's id, or the start of it.
+pub(super) fn is_id_of(selector: &str, snapshot: &str) -> bool {
+    snapshot.starts_with(&selector.to_ascii_lowercase())
+}
+
+/// The error for a listed snapshot of the source `name`, if the catalog knows no copy of it.
+pub(super) fn lack_of_copies(row: &SnapshotRow, name: &str) -> Option<Failure> {
+    if [&row.places, &row.unreachable_places, &row.damaged_places].iter().any(|it| !it.is_empty()) {
+        return None;
+    }
+    let snapshot = &row.snapshot;
+    Some(if row.is_lost {
+        let what = format!("the only copies of snapshot {snapshot} of {name} were in a depot that is lost or removed");
+        Failure::new(Code::NotFound, what).advise("`strongroom status` says how to read that depot's files.")
+    } else {
+        Failure::new(Code::DepotUnreachable, format!("no depot has confirmed snapshot {snapshot} of {name} yet")).advise(
+            "Check its agent and its depots with `strongroom status`. On the agent's host, `--from-agent DIR` reads \
+             the newest snapshot.",
+        )
+    })
 }
 
 /// Counts the snapshots before a depot's newest that only other depots hold. `stored` has the sequence numbers of the
@@ -61,6 +85,14 @@ mod tests {
         for wanted in [damaged, unreachable] {
             assert_eq!(first_choice(&wanted, snapshot(1, &["paris"])), "milan");
         }
+    }
+
+    #[test]
+    fn a_snapshot_without_copies_is_called_lost_or_unconfirmed() {
+        let code = |row: SnapshotRow| lack_of_copies(&row, "cmdb").map(|it| it.code());
+        assert_eq!(code(snapshot(1, &["paris"])), None);
+        assert_eq!(code(snapshot(1, &[])), Some(Code::DepotUnreachable));
+        assert_eq!(code(SnapshotRow { is_lost: true, ..snapshot(1, &[]) }), Some(Code::NotFound));
     }
 
     #[test]
