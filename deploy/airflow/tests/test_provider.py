@@ -55,7 +55,8 @@ def last_dag_run():
     database = Path(os.environ["AIRFLOW_HOME"]) / "airflow.db"
     last = "run_id = (SELECT run_id FROM dag_run ORDER BY id DESC LIMIT 1)"
     tasks = sql(database, f"SELECT task_id, state, try_number FROM task_instance WHERE {last}")
-    xcoms = sql(database, f"SELECT task_id, key, value FROM xcom WHERE {last}")
+    values = "xcom_v2 JOIN task_instance ON task_instance.id = task_instance_id"
+    xcoms = sql(database, f"SELECT task_id, key, value FROM {values} WHERE {last}")
     states = {task: (state, attempts) for task, state, attempts in tasks}
     return states, {(task, key): json.loads(value) for task, key, value in xcoms}
 
