@@ -1,5 +1,5 @@
-# Alerts on Strongroom, for Prometheus. `critical` means that data may be lost if nobody acts today; `warning`, that a
-# promise will be broken if nobody does within days. Each has a section in docs/runbooks/alerts.md.
+# Prometheus alerts for Strongroom. `critical` means that data may be lost if nobody acts today; `warning`, that a backup
+# policy will be breached if nobody does within days. Each has a section in docs/runbooks/alerts.md.
 groups:
   - name: strongroom-protection
     rules:
@@ -8,8 +8,8 @@ groups:
         for: 15m
         labels: { severity: critical }
         annotations:
-          summary: "Source {{ $labels.source }} in {{ $labels.site }} has no protected snapshot as new as promised"
-          description: "It is {{ $value | humanizeDuration }} behind its promise. See why its runs do not succeed: strongroom schedule ls, then the log of its agent."
+          summary: "Source {{ $labels.source }} in {{ $labels.site }} has missed its RPO"
+          description: "Its backup is {{ $value | humanizeDuration }} overdue. For the reason, run strongroom status."
           runbook: docs/runbooks/alerts.md#strongroompromisebroken
       - alert: StrongroomBackupsFail
         expr: |
@@ -17,16 +17,16 @@ groups:
             unless sum by (source, site, region) (increase(strongroom_backup_successes_total[6h])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Backups of source {{ $labels.source }} in {{ $labels.site }} fail one after the other"
-          description: "None has succeeded for six hours. The agent's log names the reason and its code, by the id of the run."
+          summary: "Backups of source {{ $labels.source }} in {{ $labels.site }} keep failing"
+          description: "None has succeeded for six hours. For the reason, run strongroom status, or read the agent's log."
           runbook: docs/runbooks/alerts.md#strongroombackupsfail
       - alert: StrongroomSourcesUnattended
         expr: max(strongroom_sources_unattended) > 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} sources have no agent that is connected"
-          description: "Their agents are down or cut off, and take snapshots by the last contract at best. Start them, or let them reach the coordinator."
+          summary: "{{ $value }} sources have no connected agent"
+          description: "Their agents are down, or can't reach the coordinator and follow the last backup policy that they received. Start them, or repair the network."
           runbook: docs/runbooks/alerts.md#strongroomsourcesunattended
       - alert: StrongroomRegionDown
         expr: max by (region) (strongroom_liveness{kind="region", state="down"}) == 1
@@ -60,7 +60,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Snapshots on {{ $labels.instance }} have waited for depots for {{ $value | humanizeDuration }}"
-          description: "They lie on the host that they are to protect, and nowhere else for sure. strongroom_agent_sources_held_up says why they can't leave."
+          description: "They may exist only on that host. strongroom_agent_sources_held_up has the error code of their upload."
           runbook: docs/runbooks/alerts.md#strongroomsnapshotswait
       - alert: StrongroomSpoolFull
         expr: |
@@ -69,16 +69,16 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "The spool on {{ $labels.instance }} is full, and nothing leaves it"
-          description: "No more snapshots are taken on this host. Let a depot take packs again, or give the spool more room."
+          summary: "The spool on {{ $labels.instance }} is full, and is not being uploaded"
+          description: "No more snapshots are taken on this host. Restore uploads to a depot, or enlarge the spool."
           runbook: docs/runbooks/alerts.md#strongroomspoolfull
       - alert: StrongroomUploadOutlastsWindow
         expr: strongroom_agent_upload_left_seconds > on (job, instance, source) strongroom_agent_window_left_seconds
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "What {{ $labels.instance }} sends of source {{ $labels.source }} will outlast its window"
-          description: "At the pace of the last minute it will take another {{ $value | humanizeDuration }}, which is longer than the window is open."
+          summary: "The upload of source {{ $labels.source }} from {{ $labels.instance }} will continue after its backup window"
+          description: "At the rate of the last minute, it will take another {{ $value | humanizeDuration }}."
           runbook: docs/runbooks/alerts.md#strongroomuploadoutlastswindow
 
   - name: strongroom-depots
@@ -91,14 +91,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The depot on {{ $labels.instance }} is nearly full"
-          description: "Give it a larger volume and a larger capacity_bytes, or let another depot of the same law join."
+          description: "Give it a larger volume and a larger capacity_bytes, or add a depot that the same policies allow."
           runbook: docs/runbooks/alerts.md#strongroomdepotfull
       - alert: StrongroomDepotRefuses
         expr: sum by (job, instance, code) (increase(strongroom_depot_refusals_total[1h])) > 20
         labels: { severity: warning }
         annotations:
-          summary: "The depot on {{ $labels.instance }} refuses what agents bring ({{ $labels.code }})"
-          description: "docs/errors says what {{ $labels.code }} means. If agents bring what is not theirs, one may be in other hands: look for it in the depot's log."
+          summary: "The depot on {{ $labels.instance }} refuses uploads ({{ $labels.code }})"
+          description: "docs/errors says what {{ $labels.code }} means. The depot's log names the agent. One that uploads for another agent's sources may be compromised."
           runbook: docs/runbooks/alerts.md#strongroomdepotrefuses
       - alert: StrongroomDepotLacksPacks
         # What is counted for the first time has not increased yet.
@@ -110,8 +110,8 @@ groups:
             ) > 0
         labels: { severity: critical }
         annotations:
-          summary: "The depot {{ $labels.depot }} lacks packs that count as its copies"
-          description: "Another depot asked it for bytes that it has signed for, and did not get them. It mends itself where another copy is; look at its log."
+          summary: "The depot {{ $labels.depot }} lacks packs that it has signed for"
+          description: "It failed another depot's challenge. It repairs its copy if another depot has one; check its log and its disk."
           runbook: docs/runbooks/alerts.md#strongroomdepotlackspacks
       - alert: StrongroomDepotProvesNothing
         expr: |
@@ -121,7 +121,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The depot {{ $labels.depot }} answers no challenge"
-          description: "Its copies count, and for an hour no other depot has seen a byte of them."
+          description: "For an hour, no other depot could check its copies. Check that it runs, and that the other depots reach it."
           runbook: docs/runbooks/alerts.md#strongroomdepotprovesnothing
       - alert: StrongroomDepotDamaged
         expr: strongroom_scrub_damaged_files > 0
@@ -129,15 +129,15 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The depot on {{ $labels.instance }} has damaged files that it can't replace"
-          description: "They count as copies, and no other depot has given sound ones."
+          description: "No other depot has supplied intact ones. strongroom status shows which sources are affected."
           runbook: docs/runbooks/alerts.md#strongroomdepotdamaged
       - alert: StrongroomScrubLate
         expr: strongroom_scrub_late_seconds > 86400
         for: 6h
         labels: { severity: warning }
         annotations:
-          summary: "The depot on {{ $labels.instance }} does not read everything within thirty days"
-          description: "What rots there is found later than was promised."
+          summary: "The scrub of the depot on {{ $labels.instance }} is behind its 30-day schedule"
+          description: "Corruption there is found late. Check the scrub's progress and the disk."
           runbook: docs/runbooks/alerts.md#strongroomscrublate
 
   - name: strongroom-coordinator
@@ -157,7 +157,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "No member of the coordinator answers"
-          description: "No run is ordered, and the alerts on backups can't fire. Start the members, or check that Prometheus reaches them."
+          description: "No backup is scheduled by the coordinator, and the alerts on backups can't fire. Start the members, or check that Prometheus reaches them."
           runbook: docs/runbooks/alerts.md#strongroomcoordinatordown
       - alert: StrongroomMemberBehind
         expr: |
@@ -166,22 +166,22 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The coordinator's member on {{ $labels.instance }} does not keep up"
-          description: "Its disk is full or slow. See to the disk; a member that stays behind can be replaced."
+          summary: "The coordinator member on {{ $labels.instance }} is lagging"
+          description: "Check whether its disk is full or slow. If it stays behind, replace it."
           runbook: docs/runbooks/alerts.md#strongroommemberbehind
       - alert: StrongroomNobodyLetIn
         expr: strongroom_denials_closed == 1 or strongroom_raft_is_cut_off == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The coordinator's member on {{ $labels.instance }} lets no agent, depot or operator in"
-          description: "It hears no leader, or can't tell who is denied. Its /readyz says which."
+          summary: "The coordinator member on {{ $labels.instance }} refuses all agents, depots and operators"
+          description: "It has no contact with a leader, or can't read the deny list. Its /readyz says which."
           runbook: docs/runbooks/alerts.md#strongroomnobodyletin
       - alert: StrongroomIssuerEnds
         expr: strongroom_coordinator_issuer_expires_seconds < 21 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "The issuer of the member on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "The issuer of the member on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Renew it: strongroom coordinator issuer renew --root-key FILE. Without a valid issuer, all backups stop."
           runbook: docs/runbooks/alerts.md#strongroomissuerends
 
@@ -193,15 +193,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }} on {{ $labels.instance }} does not answer"
-          description: "Look at its service and its log, and start it again."
+          description: "Check its service and its log, and start it again."
           runbook: docs/runbooks/alerts.md#strongroomdown
       - alert: StrongroomCertificateEnds
         expr: strongroom_certificate_expires_seconds < 4 * 3600
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The certificate of {{ $labels.job }} on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          description: "It should have been renewed hours ago. Let the host reach a member that has an issuer; after 400 days it needs a token."
+          summary: "The certificate of {{ $labels.job }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "It should have been renewed hours ago. Check that the host reaches a member that has an issuer; after 400 days it needs a token."
           runbook: docs/runbooks/alerts.md#strongroomcertificateends
       - alert: StrongroomClockWrong
         expr: strongroom_coordinator_clock_error_seconds > 0
@@ -209,7 +209,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock on {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }}"
-          description: "Put it right, and let it be kept by NTP. Nothing is lost by it; times of snapshots are told less exactly."
+          description: "Enable NTP on that host. No snapshot is lost, but their times are less precise."
           runbook: docs/runbooks/alerts.md#strongroomclockwrong
       - alert: StrongroomHostClockWrong
         expr: abs(strongroom_clock_offset_seconds) - strongroom_clock_error_seconds > 5
@@ -217,5 +217,5 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }} or more"
-          description: "Backups go on, and their intervals are right. Have the clock kept by NTP."
+          description: "Backups continue, and their time intervals are correct. Enable NTP on that host."
           runbook: docs/runbooks/alerts.md#strongroomhostclockwrong
