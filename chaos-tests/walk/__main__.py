@@ -98,8 +98,11 @@ def main() -> int:
     orders = [Order(program, postgresql, "", seed, options.steps) for seed in chosen]
     orders += [Order(program, postgresql, "", 0, len(it), it) for it in options.replay]
 
+    met: set[pairs.Pair] = set()
+
     def run_and_print(order: Order) -> Report:
-        report, directory = run(order)
+        report, directory = run(replace(order, met=list(met)))
+        met.update({(first, second) for first, second in report.pairs})
         verdict = f"FAILED, see {directory}\n{report.message}" if report.rule else "passed"
         lines = [f"{order.name}: {len(report.done)} of {len(report.steps)} steps done: {verdict}"]
         print(*lines, *(f"  refused: {it[:300]!r}" for it in report.refusals), sep="\n", flush=True)
@@ -107,10 +110,10 @@ def main() -> int:
 
     with ThreadPoolExecutor(options.jobs) as pool:
         reports = list(pool.map(run_and_print, orders))
-    met, possible = pairs.coverage(KINDS, {(first, second) for it in reports for first, second in it.pairs})
+    covered, possible = pairs.coverage(KINDS, met)
     kinds = {kind for it in reports for kind in it.done}
     print(f"{sum(len(it.done) for it in reports)} steps of {len(kinds)} of {len(KINDS)} kinds were done.")
-    print(f"{met} of {possible} ordered pairs have met ({met / possible:.0%}).", flush=True)
+    print(f"{covered} of {possible} ordered pairs have met ({covered / possible:.0%}).", flush=True)
     for order, report in zip(orders, reports, strict=True):
         if report.rule not in (None, "walk"):
             report = report if options.no_shrink or order.replay else shrunk(order, report, options.jobs)

@@ -176,7 +176,8 @@ def check_earlier_point(world: World, source: str, journal: Any, dice: Random) -
     return check_restore(world, source, f"{source} --at {format_time(time)}", (time, time), lacks_point)
 
 
-def list_snapshots(world: World, source: str) -> list[Any]:
+def list_snapshots(world: World, source: str = "") -> list[Any]:
+    """The snapshots of one source, or of both."""
     snapshots = list(ask(world, f"snapshots {source}"))
     for it in snapshots:
         world.model.listed.setdefault(it["snapshot"], world.clock.now())
@@ -264,7 +265,7 @@ def check_revoked_keys(world: World, status: Any, dice: Random) -> None:
 
 def check_retention(world: World) -> None:
     model = world.model
-    listed = {it["snapshot"]: it for source in SOURCES for it in list_snapshots(world, source)}
+    listed = {it["snapshot"]: it for it in list_snapshots(world)}
     for hold, snapshot in model.holds.items():
         if snapshot not in listed:
             raise ViolationError("hold", f"the snapshot {snapshot} of the hold {hold} is gone")

@@ -87,9 +87,9 @@ def unhealthy(world: World, status: Any) -> list[Any]:
             texts.append(f"the journal of {source['name']} is {journal['state']}: {journal['reason']}")
     texts += [f"{file} is still damaged" for file, it in world.corrupted.items() if lacks_repair(world, file, it)]
     if not problems and not texts:
-        for source in SOURCES:
-            snapshots = [it for it in ask(world, f"snapshots {source}") if it["snapshot"] not in world.model.discarded]
-            texts += [f"snapshot {it['sequence']} of {source} lacks copies" for it in snapshots if not it["protected"]]
+        snapshots = [it for it in ask(world, "snapshots") if it["snapshot"] not in world.model.discarded]
+        lacking = [it for it in snapshots if not it["protected"]]
+        texts += [f"snapshot {it['sequence']} of {it['source']} lacks copies" for it in lacking]
         for host in (it for it in world.cluster.hosts if it.country == world.model.forbidden):
             if not is_reported_clear(world) or any(it.is_file() for it in data_files(host)):
                 texts.append(f"the forbidden host {host.name} has data")

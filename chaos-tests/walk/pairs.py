@@ -1,7 +1,7 @@
 """Counts the ordered pairs of step kinds that have met, and prefers the others."""
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from random import Random
 
 Pair = tuple[str, str]
@@ -13,12 +13,12 @@ def partners(done: list[str], lasting: Iterable[str]) -> set[str]:
     return {*done[-RECENT_STEPS:], *lasting}
 
 
-def choose(possible: list[str], earlier: set[str], met: set[Pair], dice: Random) -> str:
-    """One of the kinds that form the most new pairs, and among those one that has met the fewest."""
+def choose(possible: list[str], earlier: set[str], met: set[Pair], dice: Random, elsewhere: Container[Pair]) -> str:
+    """One of the kinds that form the most new pairs, and among those one that has met the fewest in this walk."""
     counts = Counter(second for _, second in met)
 
     def score(kind: str) -> float:
-        new = sum((other, kind) not in met for other in earlier)
+        new = sum((other, kind) not in met and (other, kind) not in elsewhere for other in earlier)
         return new - counts[kind] / 8 + dice.random()
 
     return max(sorted(possible), key=score)

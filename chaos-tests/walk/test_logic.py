@@ -40,6 +40,11 @@ class Logic(unittest.TestCase):
                 met |= {(it, done[-1]) for it in earlier}
             return pairs.coverage(KINDS, met)[0]
 
-        preferred = covered(lambda *state: pairs.choose(list(KINDS), *state))
+        preferred = covered(lambda *state: pairs.choose(list(KINDS), *state, set()))
         self.assertGreater(preferred, 1.2 * covered(lambda _, __, dice: dice.choice(list(KINDS))))
         self.assertGreaterEqual(len(KINDS), 40)
+
+    def test_pairs_that_met_in_earlier_walks_are_not_preferred(self):
+        elsewhere = {("backup", it) for it in KINDS if it != "crash"}
+        chosen = {pairs.choose(list(KINDS), {"backup"}, set(), Random(seed), elsewhere) for seed in range(20)}
+        self.assertEqual(chosen, {"crash"})

@@ -29,6 +29,8 @@ class Order:
     length: int
     # The steps to repeat, each as KIND:NUMBER. The number makes the step's own choices.
     replay: list[str] | None = None
+    # The pairs that have met in the walks that ended before this one.
+    met: list[Pair] = field(default_factory=list)
 
     @property
     def name(self) -> str:
@@ -72,14 +74,14 @@ def walk(world: World, order: Order, report: Report) -> None:
     world.set_up()
     heal(world)
     world.cluster.take_transcript()
-    dice = Random(order.seed)
+    dice, elsewhere = Random(order.seed), {(first, second) for first, second in order.met}
     for step in order.replay or []:
         take(world, step, report)
     while order.replay is None and len(report.steps) < order.length:
         possible = [name for name, kind in KINDS.items() if kind.is_possible(world)]
         # A kind that was refused has had its turn too.
         tried = {*report.pairs, *((it, it.partition(":")[0]) for it in report.steps)}
-        name = pairs.choose(possible, pairs.partners(report.done, world.conditions.values()), tried, dice)
+        name = pairs.choose(possible, pairs.partners(report.done, world.conditions.values()), tried, dice, elsewhere)
         take(world, f"{name}:{dice.randrange(1000)}", report)
     heal(world)
     world.model.summary = None
