@@ -16,6 +16,9 @@ from .model import PEOPLE, SOURCES, WINDOW_DAYS, Erasure
 from .steps import step
 from .world import World
 
+# Erasures and key changes wait for every host's confirmation. The next steps should also meet unconfirmed ones.
+SHORT_WAIT = "--timeout 8s"
+
 
 def can_back_up(world: World) -> bool:
     return world.agent.is_available
@@ -138,7 +141,7 @@ def release_holds(world: World, _: Random) -> None:
 @step(lambda world: len(world.model.erasures) < len(PEOPLE))
 def erase_person(world: World, _: Random) -> None:
     person = PEOPLE[len(world.model.erasures)]
-    world.cluster.run(f"erasure add busy person:{person} --reason walk --yes {world.key}")
+    world.cluster.run(f"erasure add busy person:{person} --reason walk --yes {world.key} {SHORT_WAIT}")
     world.application.commit("busy", f"delete from person where id = {person}")
     world.model.erasures.append(Erasure(person, deleted=world.clock.now()))
 
@@ -151,9 +154,9 @@ def revoke_key(world: World, _: Random) -> None:
         shutil.copytree(depots[0][1] / "keys", keyring_copy(world, old), dirs_exist_ok=True)
     if not any(read_as_thief(world, old, *it) is not None for it in depots):
         raise RefusedError("the key reads nothing before its revocation, so a check would prove nothing")
-    cluster.run(f"key rotate {new} --create --key {old} --keyring milan/domain.keyring")
+    cluster.run(f"key rotate {new} --create --key {old} --keyring milan/domain.keyring {SHORT_WAIT}")
     cluster.key = Path(new)
-    cluster.persist(f"key revoke {old} --key {new} --yes")
+    cluster.persist(f"key revoke {old} --key {new} --yes {SHORT_WAIT}")
     world.model.revoked[old] = None
 
 
