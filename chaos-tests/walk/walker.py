@@ -75,13 +75,15 @@ def walk(world: World, order: Order, report: Report) -> None:
     heal(world)
     world.cluster.take_transcript()
     dice, elsewhere = Random(order.seed), {(first, second) for first, second in order.met}
+    tried: set[Pair] = set()
     for step in order.replay or []:
         take(world, step, report)
     while order.replay is None and len(report.steps) < order.length:
         possible = [name for name, kind in KINDS.items() if kind.is_possible(world)]
-        # A kind that was refused has had its turn too.
-        tried = {*report.pairs, *((it, it.partition(":")[0]) for it in report.steps)}
-        name = pairs.choose(possible, pairs.partners(report.done, world.conditions.values()), tried, dice, elsewhere)
+        earlier = pairs.partners(report.done, world.conditions.values())
+        name = pairs.choose(possible, earlier, tried, dice, elsewhere)
+        # If the step is refused, its pairs have had their turn too.
+        tried |= {(other, name) for other in earlier}
         take(world, f"{name}:{dice.randrange(1000)}", report)
     heal(world)
     world.model.summary = None
