@@ -295,6 +295,12 @@ impl From<&depot_verify::Finding> for Finding {
 
 /// The failure that a verification with errors ends with. Corruption takes precedence over broken references.
 pub fn failed(summary: &VerifyReport) -> Failure {
+    let errors: Vec<&Finding> = summary.findings.iter().filter(|it| it.severity == Severity::Error).collect();
+    if !errors.is_empty() && errors.iter().all(|it| it.kind == copies::UNREADABLE_COPY) {
+        return Failure::new(Code::VerifyFailed, "verification is incomplete: not every copy could be read").advise(
+            "The findings name the depots and the causes. Check them with `strongroom status`, then verify again.",
+        );
+    }
     let new_errors = |checked: &Checked| checked.broken.iter().any(|broken| broken.new.is_some_and(|new| new > 0));
     if summary.has_damage() || !summary.references.iter().any(new_errors) {
         return Failure::new(Code::VerifyFailed, "verification found faults");

@@ -17,6 +17,9 @@ use crate::installation::coordinator::rows::is_in;
 use crate::installation::depots::{CatalogSource, StoredCopy};
 use crate::read::reader::SnapshotReader;
 
+/// The kind of finding for a copy that was not checked, as when its depot is unreachable.
+pub(super) const UNREADABLE_COPY: &str = "unreadable_copy";
+
 /// Verifies all sources, or the one snapshot that the request names.
 pub(super) fn check(
     options: &VerifyRequest<'_>,
@@ -64,7 +67,7 @@ pub(super) fn check(
             }
             Err(failure) => {
                 let subjects = held().map(|source| format!("{} in depot {}", source.name, copy.depot_name()));
-                report.findings.extend(subjects.map(|it| error("unreadable_copy", &it, failure.chain().join(": "))));
+                report.findings.extend(subjects.map(|it| error(UNREADABLE_COPY, &it, failure.chain().join(": "))));
                 wrong_key = wrong_key.or(Some(failure).filter(|failure| failure.code() == Code::WrongKey));
             }
         }
@@ -150,5 +153,23 @@ impl VerifyReport {
                 self.add(checked);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::failed;
+    use super::*;
+
+    #[test]
+    fn an_unreachable_depot_alone_is_not_called_a_fault() {
+        let message = |kinds: &[&str]| {
+            let findings = kinds.iter().map(|kind| error(kind, "cmdb", String::new())).collect();
+            let failure = failed(&VerifyReport { findings, ..VerifyReport::default() });
+            assert_eq!(failure.code(), Code::VerifyFailed);
+            failure.to_string()
+        };
+        assert_eq!(message(&[UNREADABLE_COPY]), "verification is incomplete: not every copy could be read");
+        assert_eq!(message(&[UNREADABLE_COPY, "missing_manifest"]), "verification found faults");
     }
 }
