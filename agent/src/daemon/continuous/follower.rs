@@ -214,7 +214,7 @@ impl<'a> Session<'a> {
         let log = self.log()?;
         let Some(interval) = &mut self.state.interval else { return Ok(None) };
         let Some(Offer { position, schemas, omitted, .. }) = self.store.offer(interval.base.sequence)? else {
-            return Ok(Some(Gap::new("the agent's cache is damaged")));
+            return Ok(Some(Gap::new("the source was readopted, or the agent's cache is damaged")));
         };
         let options = FollowOptions { source: self.follower.source, base: position, schemas, resume: interval.resume };
         match log.follow_from(&options, &self.state.bookmark).map_err(read_failure)? {
