@@ -205,6 +205,12 @@ pub trait Stores: Send + Sync {
         Ok(Deletion::Done)
     }
 
+    /// A source's part of a shared repository, even if [`Self::find`] finds none of its snapshots or packs there.
+    #[doc(hidden)]
+    fn shared_view(&self, _source: SourceId, _domain: DomainId) -> Option<Depot> {
+        None
+    }
+
     /// Whether [`Self::erase_hidden`] can find anything to delete.
     #[doc(hidden)]
     fn has_hidden_files(&self) -> bool {

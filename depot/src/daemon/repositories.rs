@@ -239,14 +239,19 @@ impl Stores for Repositories {
         Stores::of(&depot.keeping_replaced_files(self.has_deletion_delay), source, domain, profile)
     }
 
+    fn shared_view(&self, source: SourceId, domain: DomainId) -> Option<Depot> {
+        self.shared_by(domain).map(|shared| shared.view(source))
+    }
+
     fn has_hidden_files(&self) -> bool {
         matches!(self.root, Storage::Store(_))
     }
 
     fn erase_hidden(&self, source: SourceId, domain: DomainId) -> Result<Deletion, BackendError> {
-        // In a shared repository, quarantined packs and the list of erased records outlast the removal of a copy.
-        if let Some(shared) = self.shared_by(domain) {
-            return shared.view(source).backend().erase_hidden(source, true);
+        // A shared repository may still have incomplete uploads, quarantined packs and the list of erased records.
+        if let Some(view) = self.shared_view(source, domain) {
+            view.backend().limit_parts(source, 0)?;
+            return view.backend().erase_hidden(source, true);
         }
         let Storage::Store(store) = &self.root else { return Ok(Deletion::Done) };
         store.below(&path_of(source, domain)).erase_hidden(source, false)

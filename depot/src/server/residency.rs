@@ -24,7 +24,9 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::collection::{locked, release_all};
-use super::{Refusal, Server, SourceInfo};
+use super::{Refusal, Server, SourceInfo, Stores};
+use crate::Depot;
+use crate::backend::BackendError;
 use crate::delay::{DeletionDelay, Scope};
 use crate::gc::{Collector, Swept};
 
@@ -76,6 +78,16 @@ fn require(ruling: Ruling<'_>, what: impl FnOnce() -> String) -> Result<(), Refu
     } else {
         Err(Refusal::new(Code::ResidencyRefused, format!("{} is {ruling}", what())))
     }
+}
+
+/// Deletes the data of a source that no inventory counts: incomplete uploads and quarantined packs.
+fn delete_uncounted(stores: &dyn Stores, depot: &Depot, source: SourceId) -> Result<(), BackendError> {
+    depot.backend().limit_parts(source, 0)?;
+    // A bucket has no quarantine, and its hidden versions must wait for the deletion delay.
+    if !stores.has_hidden_files() {
+        depot.backend().erase_hidden(source, false)?;
+    }
+    Ok(())
 }
 
 impl Server {
@@ -132,7 +144,8 @@ impl Server {
         }
         let last = last.filter(|it| it.was_allowed == directive.is_allowed);
         let retry_at = last.and_then(|it| it.retry_at).filter(|at| *at > now);
-        let removes = directive.may_remove && retry_at.is_none() && !local.own_storage(self.site.id).is_allowed();
+        let is_forbidden = !local.own_storage(self.site.id).is_allowed();
+        let removes = directive.may_remove && retry_at.is_none() && is_forbidden;
         // Examine a source periodically even if the coordinator has no record of a copy here, because the coordinator
         // does not know of packs without a receipt.
         let is_unknown =
@@ -142,7 +155,7 @@ impl Server {
         }
         let delayed_until = self.delay().filter(|_| directive.is_allowed).map(DeletionDelay::earliest_deletion);
         let known_lock = delayed_until.or_else(|| last?.locked_until);
-        let examined = self.examine(SourcePolicy { directive, ..policy }, removes, known_lock).await;
+        let examined = self.examine(SourcePolicy { directive, ..policy }, removes, is_forbidden, known_lock).await;
         let locked_until = examined.as_ref().ok().and_then(|inventory| inventory.locked_until);
         let retry_at = match &examined {
             Ok(inventory) if removes => (!inventory.is_empty()).then(|| {
@@ -200,12 +213,16 @@ impl Server {
         &self,
         policy: SourcePolicy,
         removes: bool,
+        is_forbidden: bool,
         known_lock: Option<WallTime>,
     ) -> Result<Inventory, Refusal> {
         let SourcePolicy { source, welcome, directive } = policy;
         let (site, collections, runtime) = (Arc::clone(&self.site), Arc::clone(&self.collections), Handle::current());
         let looked = self.as_writer(source, 0, move |mut cancelled| {
             let Some(depot) = &site.stores.find(source, welcome.domain, welcome.signer.profile())? else {
+                if is_forbidden && let Some(view) = site.stores.shared_view(source, welcome.domain) {
+                    delete_uncounted(site.stores.as_ref(), &view, source)?;
+                }
                 return Ok((Inventory::default(), Ok(())));
             };
             let collector = Collector { depot, source, signers: &welcome.signers() };
@@ -228,6 +245,9 @@ impl Server {
             };
             let outcome = if removes { remove() } else { Ok(known_lock) };
             let inventory = collector.inventory()?;
+            if is_forbidden && inventory.is_empty() {
+                delete_uncounted(site.stores.as_ref(), depot, source)?;
+            }
             let locked_until = outcome.clone().unwrap_or_default().filter(|_| !inventory.is_empty());
             Ok((Inventory { locked_until, ..inventory }, outcome.map(drop)))
         });

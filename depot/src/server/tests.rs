@@ -6,6 +6,7 @@ mod object_store;
 mod prefetch;
 mod presence;
 mod reinstatement;
+mod remains;
 mod residency;
 mod corruption;
 mod segments;

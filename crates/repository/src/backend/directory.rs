@@ -434,6 +434,10 @@ impl PackRetention for DirectoryBackend {
     }
 
     fn delete(&self, file: StoredFile) -> Result<Deletion, BackendError> {
+        // Most of a quarantined pack is still readable. It goes first, because no listing would show it afterwards.
+        if let StoredFile::Pack(pack) = file {
+            self.remove(&damaged_path(pack))?;
+        }
         self.remove(&file_path(file))
     }
 }

@@ -261,7 +261,7 @@ pub trait PackRetention: Send + Sync {
         Ok(Deletion::Done)
     }
 
-    /// Deletes a file durably, unless it is locked. It need not exist.
+    /// Deletes a file durably, unless it is locked. It need not exist. A pack's quarantined copy is deleted with it.
     fn delete(&self, _file: StoredFile) -> Result<Deletion, BackendError> {
         Err(BackendError::OnlyRead)
     }

@@ -37,7 +37,7 @@ fn create_room(world: &World, backend: Arc<dyn Backend>) -> Depot {
     room
 }
 
-fn on_directory(world: &World) -> (TempDir, Depot, Daemon) {
+pub(super) fn on_directory(world: &World) -> (TempDir, Depot, Daemon) {
     let directory = tempfile::tempdir().unwrap();
     let room = create_room(world, Arc::new(DirectoryBackend::new(Arc::new(RealDisk::open(directory.path()).unwrap()))));
     let daemon = start_in(&directory);
