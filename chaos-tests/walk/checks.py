@@ -104,7 +104,10 @@ def restore(world: World, line: str, sources: tuple[str, ...], excuse: Excuse | 
         if results[-1].code != 0 and excuse is not None and excuse(results[-1]):
             return True
         # After a step of the clock, even a depot that is running is out of reach until it has renewed its certificate.
-        # One that was put back may need a person for that.
+        # If that hits both depots with the history, the restore warns, and sees only a substitute's part of it.
+        if "has not yet copied" in results[-1].err and not world.model.is_dated(world.clock.now()):
+            return False
+        # A depot that was put back may need a person to renew its certificate.
         may_lack_depot = world.has("outage") or world.has("image")
         return results[-1].code == 0 and (may_lack_depot or " was not read" not in results[-1].err)
 
