@@ -70,6 +70,7 @@ readonly SLOW_WALKS=(
     --replay 'take-images:1 months-pass:1 put-back-agent:1'
     --replay 'take-images:1 months-pass:1 put-back-depot:21'
     --replay 'backup-set:1 recover-coordinator:1 backup-set:1'
+    --replay 'move:1 backup-set:1 back-up-state:1 forbid-country:4 recover-coordinator:6'
     --replay 'take-images:1 backup:1 crash:21 put-back-depot:21 drain-depot:1 end-outage:1 backup:1 heal-all:1'
 )
 

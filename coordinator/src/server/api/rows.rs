@@ -16,7 +16,7 @@ use crate::state::catalog::heads::SnapshotRow;
 use crate::state::catalog::retention::suspects;
 use crate::state::identity::certificates::CertificateRow;
 use crate::state::identity::denials::Denial;
-use crate::state::placement::damage::damaged_holders;
+use crate::state::placement::damage::listed_damage;
 use crate::state::placement::lost::is_lost;
 use crate::state::placement::{DepotConditions, is_protected_now, snapshot_holders};
 use crate::state::query::TokenView;
@@ -113,7 +113,7 @@ pub(super) fn snapshot(
 ) -> Result<wire::SnapshotRow, Unreadable> {
     let (places, unreachable_places) = places(rows, snapshot, row, depots)?;
     let added = query::snapshot_packs(rows, snapshot)?.unwrap_or_default().added;
-    let damaged_places = depot_names(rows, damaged_holders(rows, row.source, row.facts.sequence)?)?;
+    let damaged_places = depot_names(rows, listed_damage(rows, snapshot, row)?)?;
     let is_protected = match query::source(rows, &row.source)? {
         Some(_) => is_protected_now(rows, snapshot, row, depots)?,
         // A removed source has no policy, so its snapshots stay protected while their copies are intact and reachable.

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_core::id::{DepotId, SourceId};
+use strongroom_core::id::{DepotId, SnapshotId, SourceId};
 use strongroom_core::receipt::CONFIRMS_MANIFESTS;
 use strongroom_retention::Sequences;
 use strongroom_retention::integrity::{Confirmed, ConfirmedPage, CopyState, Extent};
 
 use super::{is_protected, snapshot_holders};
 use crate::state::catalog::damage::{DamagedCopies, damaged_in, has_confirmed, uncollected};
+use crate::state::catalog::heads::SnapshotRow;
+use crate::state::catalog::holdings::holdings;
 use crate::state::catalog::packs::PACKS_PER_COMMIT_MAX;
 use crate::state::catalog::retention::tombstones;
 use crate::state::catalog::retention::{newest, snapshot_at};
@@ -56,6 +58,17 @@ pub fn impact(rows: &Rows, source: SourceId) -> Result<Option<Impact>, Unreadabl
 /// The depots whose copy of a snapshot needs a corrupt or missing file.
 pub fn damaged_holders(rows: &Rows, source: SourceId, sequence: u64) -> Result<Vec<DepotId>, Unreadable> {
     damaged_in(rows, source, sequence)
+}
+
+/// The damaged copies that clients see. After a recovery from older state, the catalog can have the receipts of a copy
+/// that its depot has removed since. Such a copy is listed only if none is intact, to mark the snapshot as damaged.
+pub(crate) fn listed_damage(rows: &Rows, snapshot: &SnapshotId, row: &SnapshotRow) -> Result<Vec<DepotId>, Unreadable> {
+    let mut depots = damaged_in(rows, row.source, row.facts.sequence)?;
+    if !depots.is_empty() && !snapshot_holders(rows, snapshot, row)?.is_empty() {
+        let holdings = holdings(rows, row.source)?;
+        depots.retain(|depot| !holdings.iter().any(|(id, holding)| id == depot && holding.removed.is_some()));
+    }
+    Ok(depots)
 }
 
 /// Whether every copy of a source's newest snapshot is damaged, so that an increment could not be restored.

@@ -2,16 +2,18 @@
 
 use strongroom_core::id::DepotId;
 use strongroom_core::receipt::manifest_entry;
+use strongroom_residency::inventory::{Inventory, SignedInventory};
 use strongroom_retention::Sequences;
 use strongroom_retention::integrity::{DamageReport, Extent};
 
 use super::world::{World, commit, packs, receipt, source_id};
 use crate::state::Refusal;
 use crate::state::catalog::damage::{ReportDamage, RequestCheck};
+use crate::state::catalog::holdings::ReportInventory;
 use crate::state::catalog::packs::PackDifference;
 use crate::state::catalog::receipts::RegisterReceipt;
-use crate::state::catalog::retention::{ReleaseCopies, indispensable};
-use crate::state::placement::damage::{confirmed_page, copy_state, impact, needs_full_backup};
+use crate::state::catalog::retention::{ReleaseCopies, indispensable, snapshot_at};
+use crate::state::placement::damage::{confirmed_page, copy_state, impact, listed_damage, needs_full_backup};
 
 /// Stores a snapshot in two depots.
 fn store(world: &mut World, sequence: u8, restarts: bool) {
@@ -72,6 +74,29 @@ fn later_increments_are_damaged_too_and_a_full_snapshot_is_not() {
     store(&mut world, 7, true);
     assert!(!needs_full_backup(world.machine.rows(), source_id(1)).unwrap());
     assert_eq!(unrestorable_and_degraded(&world), (vec![4, 5, 6], 0));
+}
+
+#[test]
+fn a_removed_copy_is_listed_as_damaged_only_where_no_other_is_intact() {
+    let mut world = two_chains();
+    let [first, second] = [1, 2].map(|number| DepotId([number; 16]));
+    let inventory = |packs| {
+        let inventory = Inventory { packs, ..Inventory::default() };
+        let signed = SignedInventory { inventory, revision: 0, signature: "03".to_owned() };
+        ReportInventory { depot: first, source: source_id(1), signed }
+    };
+    let listed = |world: &World| {
+        [4, 5].map(|sequence| {
+            let (id, row) = snapshot_at(world.machine.rows(), source_id(1), sequence).unwrap().unwrap();
+            listed_damage(world.machine.rows(), &id, &row).unwrap()
+        })
+    };
+    world.done(inventory(5));
+    world.done(report(1, &[4], &[]));
+    world.done(report(2, &[5], &[]));
+    assert_eq!(listed(&world), [vec![first], vec![first, second]]);
+    world.done(inventory(0));
+    assert_eq!(listed(&world), [vec![], vec![first, second]]);
 }
 
 #[test]
