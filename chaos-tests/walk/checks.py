@@ -108,8 +108,9 @@ def restore(world: World, line: str, sources: tuple[str, ...], excuse: Excuse | 
         if "has not yet copied" in results[-1].err and not world.model.is_dated(world.clock.now()):
             return False
         # A depot that was put back may need a person to renew its certificate.
-        may_lack_depot = world.has("outage") or world.has("image")
-        return results[-1].code == 0 and (may_lack_depot or " was not read" not in results[-1].err)
+        running = [it for it in world.cluster.hosts if it.is_available]
+        needed = [it for it in running if it is not world.victim or not world.has("image")]
+        return results[-1].code == 0 and not any(f"depot {it.name} was not read" in results[-1].err for it in needed)
 
     if not holds_within(OUTAGE_SECONDS, is_restored):
         raise ViolationError("restore", str(results[-1]))

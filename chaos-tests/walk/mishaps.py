@@ -121,10 +121,11 @@ def stored_file(world: World, dice: Random, pattern: str) -> Path:
 
 
 def corrupt(world: World, file: Path, at: float) -> None:
-    world.cluster.note(f"# 32 bytes of {file.relative_to(world.directory)} are inverted")
+    world.cluster.note(f"# 32 bytes of {file.relative_to(world.directory)} are changed")
     content = bytearray(file.read_bytes())
     start = int(len(content) * at)
-    content[start : start + 32] = bytes(it ^ 255 for it in content[start : start + 32])
+    # An inversion would repair a file that is hit twice.
+    content[start : start + 32] = bytes((it + 1) % 256 for it in content[start : start + 32])
     file.chmod(0o600)
     file.write_bytes(content)
     world.corrupted[file] = bytes(content)
