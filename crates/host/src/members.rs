@@ -144,7 +144,8 @@ impl Remote {
         let set_last_error = |text: String| *last.lock().unwrap_or_else(PoisonError::into_inner) = text;
         let asking = async {
             loop {
-                let leader = match self.channel().await {
+                let (address, open) = self.current().clone();
+                let leader = match self.channel(&address, open).await {
                     Ok(channel) => match tokio::time::timeout(ATTEMPT_TIMEOUT, ask(channel)).await {
                         Ok(Ok(Ok(answer))) => return Ok(answer),
                         Ok(Ok(Err(failure))) if failure.class() == Class::Rejected => {
@@ -165,7 +166,7 @@ impl Remote {
                         None
                     }
                 };
-                self.switch_to(leader);
+                self.switch_from(&address, leader);
                 pause(RETRY_DELAY).await;
             }
         };
@@ -175,13 +176,12 @@ impl Remote {
         })
     }
 
-    async fn channel(&self) -> Result<Channel, String> {
-        let (address, open) = self.current().clone();
+    async fn channel(&self, address: &str, open: Option<Channel>) -> Result<Channel, String> {
         if let Some(channel) = open {
             return Ok(channel);
         }
         let tls = self.transport.to_members().map_err(|error| chain_of(&error))?;
-        let channel = dial(&address, tls).await.map_err(|error| chain_of(&error))?;
+        let channel = dial(address, tls).await.map_err(|error| chain_of(&error))?;
         let mut current = self.current();
         if current.0 == address {
             current.1 = Some(channel.clone());
@@ -189,15 +189,36 @@ impl Remote {
         Ok(channel)
     }
 
-    /// Directs the next attempt to the named leader, or else to the next member.
-    fn switch_to(&self, leader: Option<String>) {
+    fn switch_from(&self, failed: &str, leader: Option<String>) {
+        let addresses = self.transport.members.with(&self.addresses);
         let mut current = self.current();
-        let next = || {
-            let addresses = self.transport.members.with(&self.addresses);
-            let at = addresses.iter().position(|address| *address == current.0).map_or(0, |at| at + 1);
-            addresses.get(at).or_else(|| addresses.first()).cloned().unwrap_or_default()
-        };
-        let address = leader.unwrap_or_else(next);
-        *current = (address, None);
+        if let Some(address) = next_address(&addresses, &current.0, failed, leader) {
+            *current = (address, None);
+        }
+    }
+}
+
+/// The address to try after an attempt has failed: the named leader, or else the next member. `None` if another request
+/// has moved on already. Otherwise concurrent failures at one member would skip the members that are running.
+fn next_address(addresses: &[String], current: &str, failed: &str, leader: Option<String>) -> Option<String> {
+    let next = || {
+        let at = addresses.iter().position(|address| address == failed).map_or(0, |at| at + 1);
+        addresses.get(at).or_else(|| addresses.first()).cloned().unwrap_or_default()
+    };
+    (current == failed).then(|| leader.unwrap_or_else(next))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn concurrent_failures_at_one_member_advance_only_once() {
+        let addresses = ["lost", "running", "other"].map(String::from);
+        let next = |current, failed| next_address(&addresses, current, failed, None);
+        assert_eq!(next("lost", "lost").as_deref(), Some("running"));
+        assert_eq!(next("running", "lost"), None);
+        assert_eq!(next("other", "other").as_deref(), Some("lost"));
+        assert_eq!(next_address(&addresses, "lost", "lost", Some("leader".to_owned())).as_deref(), Some("leader"));
     }
 }
