@@ -11,7 +11,7 @@ use strongroom_backup::capture::checkpoint::CheckpointStore;
 use strongroom_coordinator::state::query;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
-use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_core::id::{HeadHash, SnapshotId, SourceId};
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -101,6 +101,7 @@ pub(crate) fn in_room(
         manifests: &manifests,
         decryptor: &decryptor,
         newest,
+        unreadable: None,
         remembered,
         problem: fault.to_string(),
     };
@@ -117,18 +118,24 @@ struct Job<'a> {
     source: &'a RegisteredSource,
     manifests: &'a Manifests,
     decryptor: &'a Decryptor,
+    /// The newest snapshot that can be read.
     newest: &'a VerifiedManifest,
+    /// The end of the chain, if that is a later snapshot.
+    unreadable: Option<(u64, SnapshotId, HeadHash)>,
     remembered: Option<u64>,
     problem: String,
 }
 
 impl Job<'_> {
     fn run(self, client: &Client, store: &CheckpointStore, approve: Approve<'_>) -> Result<ReadoptReport, Failure> {
-        let Self { source, manifests, decryptor, newest, remembered, problem } = self;
+        let Self { source, manifests, decryptor, newest, unreadable, remembered, problem } = self;
         let head = newest.head();
         let ids = IdFunctions::new(head.scope.profile, &source.secrets.id_key());
         let snapshot = OpenSnapshot { ids, ..decryptor.stored_snapshot(manifests, newest)? };
-        let readoption = readoption(client, decryptor, manifests, &snapshot)?;
+        let mut readoption = readoption(client, decryptor, manifests, &snapshot)?;
+        if let Some((sequence, snapshot, head)) = unreadable {
+            readoption.continue_after(sequence, snapshot, head);
+        }
         let mut report = ReadoptReport {
             remembered,
             finished: Some(head.finished),

@@ -1,9 +1,10 @@
 //! Readopts a source of a cluster, on the host of its agent while that agent is stopped.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use strongroom_agent::daemon::LOCK;
-use strongroom_agent::spool::{discard, go_on_behind, spooled_snapshot};
+use strongroom_agent::spool::{discard, go_on_behind, set_delivered, spooled_snapshot};
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_backup::capture::checkpoint::CheckpointStore;
 use strongroom_core::error::Code;
@@ -13,6 +14,7 @@ use strongroom_operations::installation::coordinator::Coordinator;
 use strongroom_operations::installation::coordinator::rows::no_snapshots;
 use strongroom_operations::read::list;
 use strongroom_operations::read::reader::SnapshotReader;
+use strongroom_proto::operators::v1::SnapshotRow;
 
 use super::{Approve, Job, ReadoptReport};
 
@@ -24,8 +26,10 @@ pub(super) fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Resu
     })?;
     let source = strongroom_operations::installation::login::need(&folder, name)?;
     let (id, disk) = (source.facts.id, folder.disk());
-    let rows = Coordinator::look(client)?.snapshots(name)?;
-    let newest = list::facts(name, rows.into_iter().max_by_key(|row| row.sequence).ok_or_else(|| no_snapshots(name))?)?;
+    let mut rows = Coordinator::look(client)?.snapshots(name)?;
+    rows.sort_by_key(|row| Reverse(row.sequence));
+    let newest_row = rows.first().ok_or_else(|| no_snapshots(name))?;
+    let newest = list::facts(name, newest_row.clone())?;
     let what = || format!("can't update the checkpoint of {name}");
     let host = folder.ensure_host_key().attempt(what)?;
     let store = CheckpointStore::new(Arc::clone(disk), &AgentFolder::dir_of(id), host, id).attempt(what)?;
@@ -40,10 +44,20 @@ pub(super) fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Resu
     {
         return Ok(ReadoptReport::nothing_to_do(&source, newest.sequence, newest.snapshot));
     }
-    let selector = newest.snapshot.to_string();
-    let reader = SnapshotReader::open(&selector, client)?;
-    let repository = &reader.repository;
-    let manifest = repository.depot().backend().read_manifest(id, newest.sequence).attempt(what)?;
+    // A spool that has the newest snapshot may have its only manifest, and must not be discarded.
+    let stored =
+        rows.iter().find(|row| has_intact_copy(row)).filter(|_| !is_spooled((newest.sequence, newest.snapshot)));
+    let base = stored.unwrap_or(newest_row);
+    let reader = SnapshotReader::open(&base.snapshot, client)?;
+    let mut problem = "the agent's checkpoint does not continue the catalog's chain, and any snapshots in its spool can't be committed and are discarded".to_owned();
+    let (manifest, unreadable) = if base.sequence == newest.sequence {
+        (Some(reader.repository.depot().backend().read_manifest(id, newest.sequence).attempt(what)?), None)
+    } else {
+        let sequence = newest.sequence;
+        problem = format!("{problem}. No depot has an intact copy of snapshot {sequence}, so the next one is full");
+        let invalid = |_| Failure::new(Code::GroupRefused, "the cluster returned an invalid snapshot");
+        (None, Some((sequence, newest.snapshot, newest_row.head.parse().map_err(invalid)?)))
+    };
     let lock = std::cell::OnceCell::new();
     let stop_and_reset = |plan: &ReadoptReport| {
         if !approve(plan)? {
@@ -55,12 +69,21 @@ pub(super) fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Resu
         })?;
         lock.set(held).ok();
         // If the command is interrupted before it writes the checkpoint, repeating it completes the work.
-        discard(disk, id).and_then(|()| go_on_behind(disk, id, newest.sequence, &manifest)).attempt(what)?;
+        discard(disk, id).attempt(what)?;
+        match &manifest {
+            Some(manifest) => go_on_behind(disk, id, newest.sequence, manifest).attempt(what)?,
+            None => set_delivered(disk, id, newest.sequence).attempt(what)?,
+        }
         Ok(true)
     };
-    let problem = "the agent's checkpoint does not continue the catalog's chain, and any snapshots in its spool can't be committed and are discarded".to_owned();
     let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
     manifests.read_all()?;
-    let job = Job { source: &source, manifests, decryptor, newest: manifests.select(&selector)?, remembered, problem };
+    let newest = manifests.select(&base.snapshot)?;
+    let job = Job { source: &source, manifests, decryptor, newest, unreadable, remembered, problem };
     job.run(client, &store, &stop_and_reset)
+}
+
+/// A snapshot is committed before its manifest is uploaded, so an agent can lose the only copy of a listed one.
+const fn has_intact_copy(row: &SnapshotRow) -> bool {
+    !row.places.is_empty() || !row.unreachable_places.is_empty()
 }

@@ -98,28 +98,53 @@ fn verify_reads_every_copy_and_names_the_depot_with_a_corrupt_one() {
     assert!(found.out.contains("depot d2") && !found.out.contains("depot d1"), "{found:#?}");
 }
 
-#[test]
-fn slow_an_agent_restored_from_an_old_copy_continues_after_readopt() {
-    let mut site = with_source(&["d1"]);
+const READOPT: [&str; 6] = ["source", "readopt", "crm", "--agent=a1", KEY, "--yes"];
+
+/// Leaves the agent stopped, in its state from before the newest snapshot. Returns that snapshot's sequence number.
+fn put_agent_back(site: &mut Site) -> u64 {
     let (agent, old) = (site.place.path("a1"), tempfile::tempdir().unwrap());
     site.kill("a1");
     copy_dir(&agent, old.path());
     site.start("a1");
+    site.place.change("planted-file.db", "INSERT INTO planted_class VALUES (2, 'later')");
     let newest = site.daemons.json(&["backup", "crm"])["sequence"].as_u64().unwrap();
     site.kill("a1");
     for part in ["sources", "spool", "cache"] {
         std::fs::remove_dir_all(agent.join(part)).unwrap();
         copy_dir(&old.path().join(part), &agent.join(part));
     }
-    let readopt = ["source", "readopt", "crm", "--agent=a1", KEY, "--yes"];
+    newest
+}
+
+#[test]
+fn slow_an_agent_restored_from_an_old_copy_continues_after_readopt() {
+    let mut site = with_source(&["d1"]);
+    let newest = put_agent_back(&mut site);
     site.start("a1");
     site.daemons.ask(&["source", "inspect", "crm"]).done();
-    assert!(site.daemons.ask(&readopt).ended_with(11).err.contains("Stop the agent"));
+    assert!(site.daemons.ask(&READOPT).ended_with(11).err.contains("Stop the agent"));
     site.kill("a1");
-    assert_eq!(site.daemons.json(&readopt)["readopted"], true);
+    assert_eq!(site.daemons.json(&READOPT)["readopted"], true);
     site.start("a1");
     assert_eq!(site.daemons.json(&["backup", "crm"])["sequence"], newest + 1);
     assert_eq!(site.daemons.json(&["verify", KEY])["ok"], true);
+}
+
+#[test]
+fn readopt_continues_after_a_snapshot_that_no_depot_has() {
+    let mut site = with_source(&["d1"]);
+    let newest = put_agent_back(&mut site);
+    let manifests = files_below(&site.depot_of("d1", "crm").join("manifests"));
+    std::fs::remove_file(manifests.iter().max().unwrap()).unwrap();
+    site.place.run(&["depot", "scrub", "d1"]).done();
+    site.daemons.wait_for("the loss", |_| site.snapshots("crm").iter().any(|it| it["damaged"] == true));
+
+    let readopted = site.daemons.ask(&READOPT).done();
+    assert!(format!("{readopted:?}").contains(&format!("intact copy of snapshot {newest}")), "{readopted:#?}");
+    site.start("a1");
+    let next = site.daemons.json(&["backup", "crm"]);
+    assert_eq!((&next["sequence"], &next["protected"]), (&(newest + 1).into(), &true.into()));
+    assert!(site.daemons.ask(&["export", "crm@latest", "--format=jsonl", KEY]).done().out.contains("later"));
 }
 
 #[test]
