@@ -292,6 +292,29 @@ mod slow {
     }
 
     #[test]
+    fn a_corrupt_segment_is_no_finding_once_its_base_is_in_the_trash() {
+        for database in Database::postgres("a_corrupt_segment_is_no_finding_in_the_trash", SCRIPT) {
+            let it = Continuous::cluster(database);
+            let site = it.site.as_ref().unwrap();
+            it.database.commit("INSERT INTO device VALUES (1)");
+            it.sync();
+            let files = ["d1", "d2"].map(|name| segments(&site.depot_of(name, "cmdb")).pop().unwrap());
+            for _ in 0..2 {
+                it.run("backup cmdb").done();
+            }
+            files.iter().try_for_each(|file| std::fs::write(file, "torn")).unwrap();
+            let is_reported = || it.run("status --json").out.contains("depot_damaged");
+            // Without the snapshot that absorbed it, the segment is needed again.
+            it.run("forget cmdb@latest~1 --yes").done();
+            it.place.run(&["depot", "scrub", "d1"]).done();
+            wait_for(&it.place, "the finding", is_reported);
+
+            it.run("forget cmdb@latest~1 --yes").done();
+            wait_for(&it.place, "the end of the finding", || !is_reported());
+        }
+    }
+
+    #[test]
     fn a_forbidden_depot_hands_over_the_only_copy_of_its_segments() {
         for database in Database::postgres("a_forbidden_depot_hands_over_the_only_copy", SCRIPT) {
             let mut it = Continuous::cluster(database);

@@ -54,6 +54,8 @@ impl JournalScrub {
                     self.is_due |= is_due;
                 }
             }
+            // No recovery point needs the segments of a snapshot in the trash, and no action could end their finding.
+            damaged.retain(|name| !ordered.order.tombstones.forgotten.contains(name.base_sequence));
             if let Some(first) = damaged.first() {
                 tracing::error!(%source, %first, finding = "depot_damaged", "journal segments are corrupt or missing");
                 self.damaged.insert(source, damaged);
