@@ -107,7 +107,8 @@ def collect(world: World, dice: Random) -> None:
 
 @step(lambda world: world.model.daily > 3)
 def shorten_retention(world: World, _: Random) -> None:
-    world.model.daily = 3
+    # The next check withdraws the days that this rule no longer keeps.
+    world.model.daily, world.model.summary = 3, None
     world.set_policy(f"--keep daily=3,days_min={WINDOW_DAYS}")
     world.begin("short retention")
 

@@ -120,6 +120,12 @@ def were_deleted(world: World, source: str) -> bool:
     return world.model.before_recovery is not None and not damaged & world.model.before_recovery
 
 
+def note_unsent_snapshots(world: World, source: str) -> None:
+    """The catalog still lists a snapshot whose agent was lost between its commit and the manifest's upload."""
+    snapshots = ask(world, f"snapshots {source if source in SOURCES else ''}")
+    world.model.discarded |= {it["snapshot"] for it in snapshots if not it["places"]}
+
+
 def act(world: World, finding: Any) -> None:
     """Follows a finding's next step. None that gives up a stored snapshot is followed."""
     cluster, name, text = world.cluster, finding["about"].split(" ")[-1], finding["message"] + finding["next"]
@@ -133,13 +139,13 @@ def act(world: World, finding: Any) -> None:
     elif finding["kind"] == "drill_failed":
         with suppress(RefusedError):
             runbooks.drill(world, name)
-    elif "readopt" in text:
+    elif "source readopt" in text:
+        note_unsent_snapshots(world, name)
         runbooks.readopt(world, name)
     elif (command := REMEDY.search(finding["next"])) and ("--damaged" not in command[1] or were_deleted(world, name)):
         line = command[1].strip()
         if line.startswith("failover"):
-            # The catalog still lists a snapshot whose agent was lost between its commit and the manifest's upload.
-            world.model.discarded |= {it["snapshot"] for it in ask(world, f"snapshots {name}") if not it["places"]}
+            note_unsent_snapshots(world, name)
             cluster.attempt(f"{line} {world.at_standby} --yes", world.standby)
         else:
             cluster.attempt(line if line.startswith(("backup", "schedule")) else f"{line} --yes")

@@ -113,9 +113,13 @@ def clone_agent(world: World, _: Random) -> None:
 
 
 def stored_file(world: World, dice: Random, pattern: str) -> Path:
-    files = victim(world, dice, [it for it in world.cluster.hosts if it.stored(pattern)]).stored(pattern)
+    """A file that can be repaired. A new snapshot may still have only one copy, and `status` then promises no more."""
+    hosts = world.cluster.hosts
+    host = victim(world, dice, [it for it in hosts if it.stored(pattern)])
+    elsewhere = {file.parts[-2:] for other in hosts if other is not host for file in other.stored(pattern)}
+    files = [it for it in host.stored(pattern) if it.suffix == ".keyring" or it.parts[-2:] in elsewhere]
     if not files:
-        raise RefusedError(f"that depot has no {pattern}")
+        raise RefusedError(f"that depot has no {pattern} with a second copy")
     world.begin("damage")
     return dice.choice(files)
 

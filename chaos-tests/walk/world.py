@@ -67,9 +67,12 @@ class World:
     def continue_in_new_database(self, since: float) -> None:
         """The application resumes in a database that was restored or put back, and repeats its deletions."""
         statements = f"update device set community = '{OMITTED_SECRET}';"
+        people = self.server.sql(self.application.databases["busy"], "select id from person").split()
         for erasure in self.model.erasures:
             statements += f"delete from person where id = {erasure.person};"
-            erasure.deleted, erasure.promised = self.clock.now(), None
+            erasure.promised = None
+            if str(erasure.person) in people:
+                erasure.deleted = self.clock.now()
         for source in SOURCES:
             self.application.commit(source, statements, since)
 
