@@ -11,7 +11,7 @@ from typing import Any
 
 from .cluster import Host, RefusedError, Result, format_time, holds_within, parse_time
 from .database import DIGEST, SCRATCH_PORT, url
-from .model import DAY, OMITTED_SECRET, SOURCES, TIME_ERROR, WINDOW_DAYS, ViolationError, person_name
+from .model import DAY, OMITTED_SECRET, SOURCES, TIME_ERROR, WINDOW_DAYS, SetSnapshot, ViolationError, person_name
 from .world import World
 
 # How long a read may fail after a mishap, while the cluster notices it and elects a leader.
@@ -277,10 +277,11 @@ def check_retention(world: World) -> None:
     days: dict[int, bool] = {}
     for it in ask(world, f"set ls app {world.key}")[0]["snapshots"]:
         if it["complete"]:
-            members = [member["snapshot"] for member in it["members"]]
-            if model.set_snapshots.setdefault(it["id"], members) != members:
+            members = tuple(member["snapshot"] for member in it["members"])
+            found = SetSnapshot(members, parse_time(it["window"]["lo"]), parse_time(it["window"]["hi"]))
+            if not model.is_one_capture(model.set_snapshots.setdefault(it["id"], found), found):
                 raise ViolationError("set", f"the snapshot {it['id']} of the set has other members than before")
-            day = int(parse_time(it["window"]["lo"]) // DAY)
+            day = int(found.start // DAY)
             is_protected = all(listed.get(member["snapshot"], {}).get("protected") for member in it["members"])
             days[day] = days.get(day, False) or is_protected
     model.set_days = {day for day in model.set_days | {day for day in days if days[day]} if day >= oldest}

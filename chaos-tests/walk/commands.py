@@ -246,6 +246,7 @@ def recover_coordinator(world: World, _: Random) -> None:
     model.loosen_dates()
     model.recoverable.clear()
     model.before_recovery = {it["snapshot"] for source in SOURCES for it in ask(world, f"snapshots {source}")}
+    model.recoveries.append(world.clock.now())
     runbooks.recover_coordinator(world)
     world.saved.discard("state")
     # A recovery keeps the stricter rule, so the operator repeats what was loosened since the backup.

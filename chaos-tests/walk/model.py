@@ -13,6 +13,8 @@ TIME_ERROR = 0.4
 STEP_DOUBT_SECONDS = 90
 # It applies that error also to the commits that it has yet to read.
 UNREAD_SECONDS = 12
+# The longest time between an increment and the full snapshot that replaces it in the same run.
+REPEAT_SECONDS = 90
 
 
 def person_name(number: int) -> str:
@@ -73,6 +75,15 @@ class Erasure:
     promised: float | None = None
 
 
+@dataclass(frozen=True)
+class SetSnapshot:
+    """The members' snapshots, which were taken between `start` and `end`."""
+
+    members: tuple[str, ...]
+    start: float
+    end: float
+
+
 @dataclass
 class Model:
     histories: dict[str, History] = field(default_factory=lambda: {source: History() for source in SOURCES})
@@ -99,8 +110,10 @@ class Model:
     # What `status` said of the stored data when the listings were last checked.
     summary: object = None
     daily: int = 30
-    # The members' snapshots in each complete snapshot of the set.
-    set_snapshots: dict[str, list[str]] = field(default_factory=dict)
+    # Each complete snapshot of the set, as it was first listed.
+    set_snapshots: dict[str, SetSnapshot] = field(default_factory=dict)
+    # When the coordinator was recovered.
+    recoveries: list[float] = field(default_factory=list)
     # The days that had a complete, protected snapshot of the set.
     set_days: set[int] = field(default_factory=set)
 
@@ -110,6 +123,12 @@ class Model:
 
     def doubt(self, before: float, after: float) -> None:
         self.doubts.append((before - UNREAD_SECONDS, after + STEP_DOUBT_SECONDS))
+
+    def is_one_capture(self, first: SetSnapshot, second: SetSnapshot) -> bool:
+        """A member with a damaged chain repeats its backup at once, and either snapshot may then be listed."""
+        start, end = min(first.start, second.start), max(first.end, second.end)
+        is_repeated = end - start < REPEAT_SECONDS and not any(start < it < end for it in self.recoveries)
+        return first.members == second.members or is_repeated
 
     def loosen_dates(self) -> None:
         """The operator has ordered something that may keep data longer."""

@@ -6,7 +6,7 @@ from random import Random
 from . import pairs
 from .checks import is_promised
 from .cluster import format_time
-from .model import History
+from .model import History, Model, SetSnapshot
 from .shrinking import shrink
 from .walker import KINDS
 
@@ -24,6 +24,12 @@ class Logic(unittest.TestCase):
         gaps = [{"from": format_time(20), "until": format_time(30)}]
         journal = {"recoverable_from": format_time(10), "recoverable_until": format_time(40), "gaps": gaps}
         self.assertEqual([it for it in (5, 15, 25, 35, 45) if is_promised(journal, it)], [15, 35])
+
+    def test_only_a_repeated_backup_may_replace_a_member_of_a_set(self):
+        first, repeated = SetSnapshot(("a", "b"), 0, 1), SetSnapshot(("c", "b"), 0, 40)
+        self.assertTrue(Model().is_one_capture(first, repeated))
+        self.assertFalse(Model(recoveries=[20]).is_one_capture(first, repeated))
+        self.assertFalse(Model().is_one_capture(first, SetSnapshot(("c", "b"), 0, 400)))
 
     def test_shrinking_keeps_only_the_steps_that_matter(self):
         def first_failing(candidates):
