@@ -245,8 +245,8 @@ def recover_coordinator(world: World, _: Random) -> None:
     model = world.model
     model.loosen_dates()
     model.recoverable.clear()
-    model.before_recovery = {it["snapshot"] for source in SOURCES for it in ask(world, f"snapshots {source}")}
-    model.recoveries.append(world.clock.now())
+    now, plans = world.clock.now(), ask(world, "forget --plan")["sources"]
+    model.recoveries[now] = {it["snapshot"] for plan in plans for it in plan["snapshots"] + plan["trash"]}
     runbooks.recover_coordinator(world)
     world.saved.discard("state")
     # A recovery keeps the stricter rule, so the operator repeats what was loosened since the backup.
@@ -262,7 +262,6 @@ def recover_coordinator(world: World, _: Random) -> None:
             world.cluster.insist_on(f"depot activate {depot['name']} --yes")
     world.begin("paused")
     heal(world)
-    model.before_recovery = None
 
 
 @step(lambda world: world.victim or world.has("paused"))

@@ -8,7 +8,7 @@ from typing import Any
 
 from . import runbooks
 from .checks import ask, ask_status, check_expiry, data_files, is_reported_clear
-from .cluster import Host, RefusedError
+from .cluster import Host, RefusedError, parse_time
 from .model import SOURCES, ViolationError
 from .world import World
 
@@ -116,8 +116,8 @@ def await_health(world: World) -> None:
 
 def were_deleted(world: World, source: str) -> bool:
     """Whether the damaged snapshots are only in a recovered catalog, and were deleted after its backup."""
-    damaged = {it["snapshot"] for it in ask(world, f"snapshots {source}") if it["damaged"]}
-    return world.model.before_recovery is not None and not damaged & world.model.before_recovery
+    damaged = [it for it in ask(world, f"snapshots {source}") if it["damaged"]]
+    return bool(damaged) and all(world.model.was_deleted(it["snapshot"], parse_time(it["started"])) for it in damaged)
 
 
 def note_unsent_snapshots(world: World, source: str) -> None:

@@ -105,15 +105,13 @@ class Model:
     listed: dict[str, float] = field(default_factory=dict)
     # The snapshots that never reached a depot, and that the operator discarded after a failover.
     discarded: set[str] = field(default_factory=set)
-    # During a recovery of the coordinator, the snapshots that were listed just before.
-    before_recovery: set[str] | None = None
     # What `status` said of the stored data when the listings were last checked.
     summary: object = None
     daily: int = 30
     # Each complete snapshot of the set, as it was first listed.
     set_snapshots: dict[str, SetSnapshot] = field(default_factory=dict)
-    # When the coordinator was recovered.
-    recoveries: list[float] = field(default_factory=list)
+    # When the coordinator was recovered, with the snapshots that were listed or in the trash just before.
+    recoveries: dict[float, set[str]] = field(default_factory=dict)
     # The days that had a complete, protected snapshot of the set.
     set_days: set[int] = field(default_factory=set)
 
@@ -129,6 +127,10 @@ class Model:
         start, end = min(first.start, second.start), max(first.end, second.end)
         is_repeated = end - start < REPEAT_SECONDS and not any(start < it < end for it in self.recoveries)
         return first.members == second.members or is_repeated
+
+    def was_deleted(self, snapshot: str, taken: float) -> bool:
+        """Whether a snapshot was gone before a recovery, whose older catalog may have it again."""
+        return any(taken < time and snapshot not in stored for time, stored in self.recoveries.items())
 
     def loosen_dates(self) -> None:
         """The operator has ordered something that may keep data longer."""

@@ -28,8 +28,14 @@ class Logic(unittest.TestCase):
     def test_only_a_repeated_backup_may_replace_a_member_of_a_set(self):
         first, repeated = SetSnapshot(("a", "b"), 0, 1), SetSnapshot(("c", "b"), 0, 40)
         self.assertTrue(Model().is_one_capture(first, repeated))
-        self.assertFalse(Model(recoveries=[20]).is_one_capture(first, repeated))
+        self.assertFalse(Model(recoveries={20: set()}).is_one_capture(first, repeated))
         self.assertFalse(Model().is_one_capture(first, SetSnapshot(("c", "b"), 0, 400)))
+
+    def test_only_a_snapshot_that_was_gone_before_a_recovery_counts_as_deleted(self):
+        model = Model(recoveries={20: {"stored"}})
+        self.assertTrue(model.was_deleted("gone", 10))
+        self.assertFalse(model.was_deleted("stored", 10))
+        self.assertFalse(model.was_deleted("later", 30))
 
     def test_shrinking_keeps_only_the_steps_that_matter(self):
         def first_failing(candidates):
