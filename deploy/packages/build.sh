@@ -170,7 +170,10 @@ finish() {
 libraries_of() {
     mkdir -p "$scratch/source/debian"
     printf 'Source: strongroom\n\nPackage: strongroom\nArchitecture: any\n' >"$scratch/source/debian/control"
-    (cd "$scratch/source" && dpkg-shlibdeps -O "$1") | sed 's/^shlibs:Depends=//'
+    # Debian's libraries come first: a compiler from another source has a libgcc that belongs to no package.
+    local system
+    system=/usr/lib/$(dpkg-architecture --query DEB_HOST_MULTIARCH)
+    (cd "$scratch/source" && dpkg-shlibdeps -l"$system" -O "$1") | sed 's/^shlibs:Depends=//'
 }
 
 stop() {
