@@ -97,7 +97,10 @@ list_files() {
 
 run_the_demo() {
     say "the demo, as a user without a home directory or a checkout"
-    (cd / && HOME=/nonexistent setpriv --reuid nobody --regid nogroup --clear-groups strongroom demo </dev/null)
+    local demo=(env --chdir=/ HOME=/nonexistent setpriv --reuid nobody --regid nogroup --clear-groups strongroom demo)
+    "${demo[@]}" </dev/null
+    say "the same on Debian's PostgreSQL"
+    "${demo[@]}" --postgres </dev/null
 }
 
 work_with_the_command() {
