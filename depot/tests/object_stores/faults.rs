@@ -84,6 +84,21 @@ fn transient_faults_are_retried_and_no_data_is_lost() {
 }
 
 #[test]
+fn a_conditional_put_is_repeated_after_a_connection_reset() {
+    let Some(world) = world("object_stores::faults::a_conditional_put_is_repeated") else { return };
+    let World { proxy, backend, direct, .. } = &world;
+    let (source, domain) = (SourceId([1; 16]), DomainId([1; 16]));
+    proxy.set(&[".pack", ".manifest", ".keyring"].map(|path| rule("PUT", path, 1, Fault::Reset)));
+    put(backend, pack(1), b"records").unwrap();
+    backend.put_manifest(source, 1, b"manifest").unwrap();
+    backend.put_keyring(domain, b"keyring").unwrap();
+    assert_eq!(proxy.set(&[]), 3);
+    assert_eq!(direct.read_pack(pack(1), 0, 7).unwrap(), b"records");
+    assert_eq!(direct.read_manifest(source, 1).unwrap(), b"manifest");
+    assert_eq!(direct.read_keyring(domain).unwrap().unwrap(), b"keyring");
+}
+
+#[test]
 fn persistent_faults_are_reported_with_their_cause() {
     let Some(world) = world("object_stores::faults::what_stays_broken") else { return };
     let World { proxy, backend, direct, .. } = &world;

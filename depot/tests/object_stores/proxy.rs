@@ -12,6 +12,8 @@ pub(crate) enum Fault {
     Answer(&'static str),
     /// The connection breaks after this many bytes of the request body.
     CutRequest(usize),
+    /// The connection is reset as soon as the request body arrives.
+    Reset,
     /// The request is forwarded, and the connection breaks before the response.
     LoseAnswer,
     /// The request is forwarded, and the connection breaks after this many bytes of the response body.
@@ -94,6 +96,10 @@ fn forward_request(mut client: TcpStream, server: SocketAddr, shared: &Mutex<Sha
         shared.injected += usize::from(fault.is_some());
         fault
     };
+    if matches!(fault, Some(Fault::Reset)) {
+        // The kernel resets a connection that is closed with unread data.
+        return client.peek(&mut [0]).map(drop);
+    }
     let body_len = header(&head, "content-length").map_or(0, |value| value.parse().unwrap());
     let mut body = vec![0; if let Some(Fault::CutRequest(bytes)) = fault { bytes.min(body_len) } else { body_len }];
     client.read_exact(&mut body)?;

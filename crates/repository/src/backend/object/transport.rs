@@ -77,7 +77,7 @@ impl Transport {
 impl HttpConnector for Transport {
     fn connect(&self, options: &ClientOptions) -> Result<HttpClient> {
         let inner = self.custom.clone().map_or_else(|| ReqwestConnector::default().connect(options), Ok)?;
-        Ok(HttpClient::new(TlsDiagnosis(inner)))
+        Ok(HttpClient::new(ErrorClassifier(inner)))
     }
 }
 
@@ -115,12 +115,12 @@ fn custom_client(location: &ObjectLocation, bundle: &[u8]) -> Result<HttpClient>
     builder.build().map(HttpClient::new).map_err(failed)
 }
 
-/// Explains a refused TLS handshake, and keeps it from being retried.
+/// Decides which failed requests are retried, and explains a refused TLS handshake, which is not.
 #[derive(Debug)]
-struct TlsDiagnosis(HttpClient);
+struct ErrorClassifier(HttpClient);
 
 #[async_trait]
-impl HttpService for TlsDiagnosis {
+impl HttpService for ErrorClassifier {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         self.0.execute(request).await.map_err(|error| {
             let advice = match tls_error(&error) {
@@ -133,6 +133,11 @@ impl HttpService for TlsDiagnosis {
                         AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure,
                     ),
                 ) => "the store must offer the TLS version in the URL's tls_min, or 1.2 without it",
+                // `object_store` repeats a conditional put only after this kind. Repeating one is safe here, because a
+                // conflict is resolved by comparing the stored bytes.
+                _ if matches!(error.kind(), HttpErrorKind::Interrupted | HttpErrorKind::Timeout) => {
+                    return HttpError::new_boxed(HttpErrorKind::Request, root_cause(&error).into());
+                }
                 _ => return error,
             };
             let message = format!("the TLS handshake failed ({}): {advice}", root_cause(&error));
