@@ -1,6 +1,6 @@
 //! Warm standbys: the standby's host keeps its database restored, so that a failover applies only the rest.
 //!
-//! The host keeps the setting and the state of the database in a file ([`store`]). The coordinator only records that a
+//! The host keeps the setting and the state of the database in a file (`store`). The coordinator only records that a
 //! source has a warm standby, and the result of each refresh. It records both as for a scheduled drill named [`NAME`].
 
 pub mod change;
