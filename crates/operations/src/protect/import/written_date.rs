@@ -18,6 +18,8 @@ const MONTHS: [&str; 12] = [
     "december",
 ];
 const SEPARATORS: [char; 6] = ['-', '_', '.', ' ', '/', ','];
+/// The longest text between a day and its time.
+const WORDS_BYTES_MAX: usize = 16;
 
 /// The order of the day and the month, where both are numbers before the year.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,8 +82,19 @@ impl<'a> Rest<'a> {
         self.0.starts_with(|it: char| it.is_ascii_digit())
     }
 
+    /// Skips a few words in any language, such as "a las", if a clock time follows them. A sign starts a zone instead.
+    fn skip_to_clock(&mut self) {
+        let end = self.0.find(|it: char| it.is_ascii_digit() || "+-".contains(it)).filter(|at| *at <= WORDS_BYTES_MAX);
+        let mut clock = Self(end.and_then(|at| self.0.get(at..)).unwrap_or_default());
+        let start = clock;
+        if self.0.starts_with([' ', ',']) && clock.digits(1, 2).is_some() && clock.skip(&[":"]) {
+            *self = start;
+        }
+    }
+
     /// The time and the zone that follow a day; `None` if further digits show that it is a longer number.
     fn time(mut self) -> Option<String> {
+        self.skip_to_clock();
         let mut take = |separators: &[&str], is_hour: bool| {
             let mut next = self;
             next.skip(separators);
@@ -227,6 +240,10 @@ mod tests {
             ("cmdb-1709604000123.sql", "2024-03-05 02:00:00 UTC"),
             ("-- Generation Time: Mar 05, 2024 at 02:00 PM", "2024-03-05 14:00:00"),
             ("-- Date: Tue, 05 Mar 2024 02:00:00 +0100", "2024-03-05 02:00:00 +0100"),
+            ("-- Tiempo de generación: 22-04-2026 a las 15:21:56", "2026-04-22 15:21:56"),
+            ("-- Erstellungszeit: 25. Apr 2024 um 9:05", "2024-04-25 09:05:00"),
+            ("-- Généré le : 25/04/2024 à 21:05", "2024-04-25 21:05:00"),
+            ("-- Date: 2024-03-05 GMT+01:00", "2024-03-05 00:00:00 UTC"),
             ("-- Script date 25.03.2024 2:00:07", "2024-03-25 02:00:07"),
             ("-- Generation Time: 2024-03-05 02:00:07.1230", "2024-03-05 02:00:07"),
             ("cmdb-05-03-2024_0210.sql", "2024-03-05 02:10:00 or 2024-05-03 02:10:00"),
