@@ -8,22 +8,25 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::dump::survey::{
     Databases, NO_CLOSING_LINES, UNNAMED, dated_line, no_tables, repeated, unfinished, unproven,
 };
 use strongroom_connector::dump::{
     DumpFile, DumpHeader, DumpLoader, Lines, LoadedDump, PLACEHOLDER_DATABASE, truncated, unusable,
 };
-use strongroom_connector::source::SourceError;
+use strongroom_connector::source::{SourceError, SourceMetadata};
 
 use self::script::{Item, Script, first_name, head};
-use crate::sandbox::pg_restore;
+use crate::sandbox::{newest_if_older_than, pg_restore};
 
 /// The start of the first and the last comment of `pg_dump` and `pg_dumpall`.
 const TITLE: &str = "-- PostgreSQL database ";
 /// The key under which a header's position names the selected database. The sandbox's own has another name, because the
 /// selected one may be `postgres`.
 const SELECTED: &str = "database";
+/// The subject of the finding for a dump that is newer than every installed server.
+const OLDER_SERVER: &str = "the server version";
 
 pub(crate) struct PostgresDumps;
 
@@ -60,12 +63,22 @@ impl DumpLoader for PostgresDumps {
                 Item::Unfinished(_) | Item::ClientCommand(_) => {}
             }
         }
-        survey.conclude(file)
+        let mut header = survey.conclude(file)?;
+        fall_back_to_older_server(&mut header.metadata);
+        Ok(header)
     }
 
     fn load(&self, file: &DumpFile, header: &DumpHeader, admin_url: &str) -> Result<LoadedDump, SourceError> {
         load::load(script(file)?, &header.metadata, admin_url)
     }
+}
+
+/// Most scripts of a newer version also load into an older server, so that server decides.
+fn fall_back_to_older_server(metadata: &mut SourceMetadata) {
+    let Some(newest) = newest_if_older_than(&metadata.engine_version) else { return };
+    let dumped = std::mem::replace(&mut metadata.engine_version, newest.to_string());
+    let message = format!("the dump is from PostgreSQL {dumped}, and this host's newest server is version {newest}");
+    metadata.findings.push(Caveat::Adapted.finding(OLDER_SERVER, message));
 }
 
 /// The state of a pass over a script.

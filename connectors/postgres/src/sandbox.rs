@@ -156,6 +156,12 @@ fn installation(request: &SandboxRequest<'_>) -> Result<(u32, PathBuf), SourceEr
     })
 }
 
+/// The major version of the newest installed server, if that is older than `version`.
+pub(crate) fn newest_if_older_than(version: &str) -> Option<u32> {
+    let wanted = major_version(version)?;
+    program_directories().iter().filter_map(|it| version_in(it)).max().filter(|newest| *newest < wanted)
+}
+
 fn program_directories() -> Vec<PathBuf> {
     crate::programs::directories_with("initdb")
 }

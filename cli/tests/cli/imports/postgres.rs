@@ -51,6 +51,20 @@ fn a_dump_gets_no_rights_and_what_is_skipped_is_listed() {
 }
 
 #[test]
+fn a_script_of_a_newer_version_is_tried_on_the_installed_server() {
+    let Some(cluster) = clusters("a_script_of_a_newer_version").into_iter().next() else { return };
+    let (place, database) = (room(), cluster.database("cmdb", DEVICES));
+    pg_dump(&cluster, &database, &place, "2024-03-05.sql", &[]);
+    edit(&place, "2024-03-05.sql", "database version ", "database version 9");
+    let import = || run(&place, "import 2024-03-05.sql --source old");
+    edit(&place, "2024-03-05.sql", "CREATE TABLE public.", "CREATE FUTURE TABLE public.");
+    assert_prints(&import().ended_with(1), &["syntax error", "from a newer PostgreSQL"]);
+    edit(&place, "2024-03-05.sql", "CREATE FUTURE TABLE public.", "CREATE TABLE public.");
+    assert_prints(&import().done(), &["this host's newest server"]);
+    assert_prints(&run(&place, "export old@latest --format csv --class device").done(), &["id,name 1,"]);
+}
+
+#[test]
 fn slow_a_profile_omits_columns_of_a_dump() {
     let Some(cluster) = clusters("a_profile_omits_columns_of_a_dump").into_iter().next() else { return };
     let (place, database) = (room(), cluster.database("cmdb", DEVICES));

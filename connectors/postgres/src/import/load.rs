@@ -9,8 +9,8 @@ use strongroom_connector::source::{SourceError, SourceMetadata};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
-use super::SELECTED;
 use super::script::{Item, Script, head};
+use super::{OLDER_SERVER, SELECTED};
 use crate::Endpoint;
 use crate::driver::Refusal;
 use crate::failure::Side;
@@ -53,6 +53,9 @@ pub(super) fn load(mut script: Script, metadata: &SourceMetadata, admin_url: &st
     let omissions = Omissions::default();
     let mut loader = Loader { session, encoding, omissions, is_cleaning: false, is_in_transaction: false };
     let selected = metadata.position.get(SELECTED).map_or(UNNAMED, String::as_str);
+    let is_older = metadata.findings.iter().any(|it| it.subject == OLDER_SERVER);
+    let hint =
+        if is_older { ". The dump is from a newer PostgreSQL than this host has: install that version" } else { "" };
     while let Some(item) = script.read()? {
         let is_selected = script.database == selected;
         let result = match item {
@@ -78,7 +81,7 @@ pub(super) fn load(mut script: Script, metadata: &SourceMetadata, admin_url: &st
             }
             Item::ClientCommand(_) | Item::Comment(_) | Item::Statement(_) => Ok(()),
         };
-        result.map_err(|error| loader.omissions.failure(script.line(), &reason(error)))?;
+        result.map_err(|error| loader.omissions.failure(script.line(), &format!("{}{hint}", reason(error))))?;
     }
     // This fails inside a transaction, which the end of the session would roll back.
     let closed = loader.session.batch("DISCARD ALL");
