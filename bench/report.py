@@ -67,7 +67,7 @@ def kept(target: Path) -> dict:
     if not target.exists():
         return {}
     document = json.loads(target.read_text(encoding="utf-8"))
-    return {name: document[name] for name in ("coordinator", "data_plane", "speed") if name in document}
+    return {name: part for name, part in document.items() if isinstance(part, dict) and "figures" in part}
 
 
 def write(report: dict, target: Path) -> None:
