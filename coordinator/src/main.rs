@@ -14,7 +14,7 @@ use strongroom_platform::clock::SystemClock;
 use strongroom_platform::rng::SystemEntropy;
 
 /// Uses mimalloc, because a member allocates and frees many small objects on several threads. With the system
-/// allocator, that takes a fifth of the member's time (`docs/reference/benchmarks.md`).
+/// allocator, that takes a fifth of the member's time (`docs/design/decisions/coordinator.md`).
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
