@@ -11,7 +11,7 @@ pub struct Size {
     pub stored_bytes: u64,
 }
 
-/// The speed of a standby. The defaults are those of the benchmarks on two cores, and a link of 100 Mbit/s.
+/// The speed of a standby. The defaults assume two slow cores and a link of 100 Mbit/s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rates {
     /// The time that a restore takes whatever its size: fencing, planning, and creating the schema.
