@@ -71,7 +71,8 @@ mod slow {
     fn journal_files(it: &Continuous) -> Vec<PathBuf> {
         let files = ["depot", "spool", "cache"].into_iter().flat_map(|part| files_below(&it.place.room().join(part)));
         let is_journal = |file: &PathBuf| file.iter().any(|part| part == "journal");
-        files.filter(|file| is_journal(file) && !file.ends_with("state") && !file.ends_with("recovery")).collect()
+        let is_progress = |file: &PathBuf| ["state", "recovery", "confirmed"].iter().any(|name| file.ends_with(name));
+        files.filter(|file| is_journal(file) && !is_progress(file)).collect()
     }
 
     fn drop_slot(it: &Continuous) {
