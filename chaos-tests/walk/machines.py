@@ -15,20 +15,25 @@ ISOLATE += ["--mount-proc"]
 BRIDGE_ADDRESS = "10.0.0.1"
 # Packets for this hardware address vanish without an error, as they do in a real partition.
 NOBODY = "02:00:00:00:00:ff"
+SHARED_MEMORY = Path("/dev/shm")
 
 
 def call(*command: str) -> None:
     subprocess.run(command, check=True, stdin=subprocess.DEVNULL)
 
 
-def isolate_shared_memory(directory: Path) -> None:
-    """libfaketime leaves files in /dev/shm that are named by process ids, and would break its other users."""
-    descriptor = os.open(directory, os.O_PATH)
-    call("mount", "--types", "tmpfs", "tmpfs", "/dev/shm")
-    if not directory.exists():
-        directory.mkdir(parents=True)
+def isolate_shared_memory(*needed: Path) -> None:
+    """libfaketime leaves files in /dev/shm that are named by process ids, and would break its other users.
+
+    Its directories that hold a needed path stay visible, because /dev/shm may be the `TMPDIR`.
+    """
+    kept = {it for path in needed for it in (path, *path.parents) if it.parent == SHARED_MEMORY and it.is_dir()}
+    descriptors = {directory: os.open(directory, os.O_PATH) for directory in kept}
+    call("mount", "--types", "tmpfs", "tmpfs", str(SHARED_MEMORY))
+    for directory, descriptor in descriptors.items():
+        directory.mkdir()
         call("mount", "--no-canonicalize", "--bind", f"/proc/{os.getpid()}/fd/{descriptor}", str(directory))
-    os.close(descriptor)
+        os.close(descriptor)
 
 
 def create_bridge() -> None:

@@ -14,7 +14,7 @@ class World:
     """Three hosts, a database server and its application. Create it inside the walk's namespaces."""
 
     def __init__(self, program: Path, postgresql: Path, directory: Path) -> None:
-        isolate_shared_memory(directory)
+        isolate_shared_memory(directory, program, postgresql)
         create_bridge()
         self.directory, self.clock, self.model = directory, Clock(directory), Model()
         self.cluster = Cluster(program, directory, self.clock)
