@@ -228,7 +228,11 @@ part_walk() {
     finish_installing
     run_step "release build" cargo build --release --locked || return
     check "walks that found faults" walk release "${SLOW_WALKS[@]}"
-    check "long walks" walk release --seeds 1-92 --steps 60 --jobs $(($(nproc) * 3))
+    # Two batches let an interrupted run resume. Smaller ones would each meet too few pairs of steps.
+    local seeds
+    for seeds in 1-46 47-92; do
+        check "long walks, seeds $seeds" walk release --seeds "$seeds" --steps 60 --jobs $(($(nproc) * 3))
+    done
 }
 
 # Builds a release's program without its optimisation settings, which would take much longer.
