@@ -273,20 +273,21 @@ def check_retention(world: World) -> None:
     for hold, snapshot in model.holds.items():
         if snapshot not in listed:
             raise ViolationError("hold", f"the snapshot {snapshot} of the hold {hold} is gone")
-    oldest = int(world.clock.now() // DAY) - model.daily + 2
-    days: dict[int, bool] = {}
+    kept: set[int] = set()
     for it in ask(world, f"set ls app {world.key}")[0]["snapshots"]:
         if it["complete"]:
             members = tuple(member["snapshot"] for member in it["members"])
             found = SetSnapshot(members, parse_time(it["window"]["lo"]), parse_time(it["window"]["hi"]))
             if not model.is_one_capture(model.set_snapshots.setdefault(it["id"], found), found):
                 raise ViolationError("set", f"the snapshot {it['id']} of the set has other members than before")
-            day = int(found.start // DAY)
-            is_protected = all(listed.get(member["snapshot"], {}).get("protected") for member in it["members"])
-            days[day] = days.get(day, False) or is_protected
-    model.set_days = {day for day in model.set_days | {day for day in days if days[day]} if day >= oldest}
+            days = found.days([parse_time(listed[member]["started"]) for member in members if member in listed])
+            kept |= days
+            if len(days) == 1 and all(listed.get(member, {}).get("protected") for member in members):
+                model.set_days |= days
+    oldest = int(world.clock.now() // DAY) - model.daily + 2
+    model.set_days = {day for day in model.set_days if day >= oldest}
     # Without all hosts, the set's manifests may be out of reach.
-    if (lost := model.set_days - days.keys()) and world.victim is None:
+    if (lost := model.set_days - kept) and world.victim is None:
         date = format_time(min(lost) * DAY)[:10]
         raise ViolationError("set", f"daily={model.daily} has kept no snapshot of the set for {date}")
     if any(it.promised is None for it in model.erasures):

@@ -83,6 +83,10 @@ class SetSnapshot:
     start: float
     end: float
 
+    def days(self, catalog_times: list[float]) -> set[int]:
+        """The days that it may count for: several if midnight or a step of the clock came while it was taken."""
+        return {int(time // DAY) for time in (self.start, *catalog_times)}
+
 
 @dataclass
 class Model:
@@ -112,7 +116,7 @@ class Model:
     set_snapshots: dict[str, SetSnapshot] = field(default_factory=dict)
     # When the coordinator was recovered, with the snapshots that were listed or in the trash just before.
     recoveries: dict[float, set[str]] = field(default_factory=dict)
-    # The days that had a complete, protected snapshot of the set.
+    # The days that had a complete, protected snapshot of the set that counts for no other day.
     set_days: set[int] = field(default_factory=set)
 
     def is_dated(self, time: float) -> bool:

@@ -6,7 +6,7 @@ from random import Random
 from . import pairs
 from .checks import is_promised
 from .cluster import format_time
-from .model import History, Model, SetSnapshot
+from .model import DAY, History, Model, SetSnapshot
 from .shrinking import shrink
 from .walker import KINDS
 
@@ -30,6 +30,11 @@ class Logic(unittest.TestCase):
         self.assertTrue(Model().is_one_capture(first, repeated))
         self.assertFalse(Model(recoveries={20: set()}).is_one_capture(first, repeated))
         self.assertFalse(Model().is_one_capture(first, SetSnapshot(("c", "b"), 0, 400)))
+
+    def test_a_snapshot_of_a_set_may_count_for_the_day_that_the_catalog_gives_it(self):
+        snapshot = SetSnapshot(("a", "b"), DAY - 3600, DAY - 3599)
+        self.assertEqual(snapshot.days([DAY - 3601, DAY - 3598]), {0})
+        self.assertEqual(snapshot.days([DAY + 3600, DAY + 3600]), {0, 1})
 
     def test_only_a_snapshot_that_was_gone_before_a_recovery_counts_as_deleted(self):
         model = Model(recoveries={20: {"stored"}})
