@@ -19,6 +19,8 @@ mod damage;
 mod depot;
 mod faults;
 mod checks;
+#[cfg(test)]
+mod invalidation_tests;
 mod network;
 mod operator;
 mod retention;
@@ -170,7 +172,9 @@ impl Installation {
         let (healed, newest) = (self.log.elapsed(), self.checker.newest());
         let collected = self.tombstones().unwrap_or_default().collected;
         self.checker.begin_healing();
-        while let Err(missing) = self.is_protected(newest).and_then(|()| self.has_freed(&collected)) {
+        while let Err(missing) =
+            self.has_active_depots().and_then(|()| self.is_protected(newest)).and_then(|()| self.has_freed(&collected))
+        {
             tracing::debug!(missing, "protection has not returned yet");
             if self.log.elapsed() > healed + HEALING {
                 return Err(InvariantViolation::new("protection returns", missing));

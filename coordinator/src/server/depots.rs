@@ -7,6 +7,7 @@ mod assignments;
 mod damage;
 mod erasures;
 mod heartbeat;
+mod invalidation;
 mod keys;
 mod orders;
 mod policies;

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use strongroom_coordinator::state::placement::is_protected;
 use strongroom_coordinator::state::query;
+use strongroom_coordinator::state::registry::depots::DepotState;
 use strongroom_core::id::{DepotId, HeadHash};
 use strongroom_core::incident::Incident;
 use strongroom_core::manifest::SignedHead;
@@ -230,6 +231,17 @@ impl Installation {
             let holders: Vec<Region> = self.holders(*sequence).collect();
             if holders.len() < self.plan.copies.into() || !catalogue.get(sequence).is_some_and(|it| it.1) {
                 return Err(format!("snapshot {sequence} is in {holders:?}, and is not protected"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that no depot is marked as lost, which the simulated operator never orders.
+    pub(super) fn has_active_depots(&self) -> Result<(), String> {
+        for (region, host) in self.depots() {
+            let row = self.cluster.inspect(|member| query::depot(member.machine().rows(), &host.id).ok()?).flatten();
+            if row.is_none_or(|row| row.state != DepotState::Active) {
+                return Err(format!("the depot in {region:?} is not active"));
             }
         }
         Ok(())

@@ -8,11 +8,9 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1::{HeartbeatReply, HeartbeatRequest, Verification, heartbeat_reply};
 
 use super::DepotService;
-use crate::server::failure::refused;
-use crate::server::requests::{ask, fixed, system_request};
-use crate::state::cluster::session::OpenSession;
-use crate::state::registry::depots::{DepotState, SetDepotState};
-use crate::state::{Refusal, Request, ResourceKind, Sequence, retention};
+use crate::server::requests::fixed;
+use crate::state::registry::depots::DepotState;
+use crate::state::retention;
 
 impl DepotService {
     pub(super) async fn heartbeat(
@@ -20,7 +18,7 @@ impl DepotService {
         peer: &PeerIdentity,
         beat: HeartbeatRequest,
     ) -> Result<HeartbeatReply, Failure> {
-        let state = self.registered(peer).await?.state;
+        let row = self.registered(peer).await?;
         let interval_ms = u32::try_from(HEARTBEAT_INTERVAL.as_millis()).unwrap_or(u32::MAX);
         let result = Some(heartbeat_reply::Result::IntervalMs(interval_ms));
         let settings = self.engine.inspect(|member| retention::settings(member.machine().rows())).await;
@@ -36,36 +34,20 @@ impl DepotService {
         liveness.set_depot_level(depot, FeatureLevel(beat.feature_level));
         liveness.set_journal_tips(depot, &beat.journals);
         liveness.set_problems(depot, &beat.problems);
+        if row.state == DepotState::Lost {
+            self.finish_invalidation(depot, row.generation).await?;
+        }
         let needs_verification = match beat.verification() {
             Verification::Unspecified => has_returned,
             Verification::Running => true,
             Verification::Passed => false,
             Verification::Failed => {
-                let session = ClientSession(fixed(&beat.failure_id, "the id of a failed verification")?);
+                let failure = ClientSession(fixed(&beat.failure_id, "the id of a failed verification")?);
                 // A draining depot stays unverified until the operator activates it.
-                state == DepotState::Draining || self.invalidate_receipts(depot, session).await.is_err()
+                row.state == DepotState::Draining || self.invalidate_receipts(depot, &row, failure).await.is_err()
             }
         };
         liveness.set_verified(depot, !needs_verification);
         Ok(HeartbeatReply { needs_verification, ..reply })
-    }
-
-    /// Invalidates an active depot's receipts, by marking the depot as lost and then as active again. The depot then
-    /// signs new receipts for the packs that it can read in full. `session` makes the two steps idempotent on a retry.
-    ///
-    /// A step is rejected if the operator has marked the depot as lost or activated it, which has the same effect. The
-    /// session would repeat that rejection for ever, so it is no error.
-    async fn invalidate_receipts(&self, depot: DepotId, session: ClientSession) -> Result<(), Failure> {
-        ask(&self.engine, system_request(OpenSession { session }.into())).await?;
-        let steps = [(DepotState::Active, DepotState::Lost), (DepotState::Lost, DepotState::Active)];
-        for (sequence, (from, to)) in (1..).zip(steps) {
-            let request = system_request(SetDepotState { depot, from, to }.into());
-            match ask(&self.engine, Request { session: Some((session, Sequence(sequence))), ..request }).await {
-                Err(failure) if failure == refused(&Refusal::Changed(ResourceKind::Depot)) => return Ok(()),
-                answer => answer?,
-            };
-        }
-        tracing::warn!(%depot, "a depot returned without data that it had confirmed: its copies are rebuilt");
-        Ok(())
     }
 }

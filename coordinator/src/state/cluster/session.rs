@@ -92,10 +92,14 @@ impl Effect for OpenSession {
 pub fn newest_outcome(rows: &Rows, session: ClientSession, now_ms: u64) -> Result<Option<Sequence>, Unreadable> {
     let row = rows.get::<ClientSessions>(&session)?.filter(|row| !is_idle(row.last_day, now_ms / DAY_MS));
     let Some(row) = row else { return Ok(None) };
+    Ok(Some(outcomes(rows, session)?.last().map_or(row.acknowledged_below, |(sequence, _)| *sequence)))
+}
+
+/// The outcomes that a session has stored, in the order of their sequence numbers.
+pub(crate) fn outcomes(rows: &Rows, session: ClientSession) -> Result<Vec<(Sequence, Outcome)>, Unreadable> {
     let most = usize::try_from(OUTCOMES_MAX).unwrap_or(usize::MAX);
-    let outcomes = rows.list::<ClientOutcomes>(session.as_bytes(), None, most)?;
-    let newest = outcomes.last().map(|((_, sequence), _)| Sequence(*sequence));
-    Ok(Some(newest.unwrap_or(row.acknowledged_below)))
+    let stored = rows.list::<ClientOutcomes>(session.as_bytes(), None, most)?;
+    Ok(stored.into_iter().map(|((_, sequence), outcome)| (Sequence(sequence), outcome)).collect())
 }
 
 /// The result of checking a request against its session, before it is applied.
