@@ -68,6 +68,7 @@ readonly OUT_OF_TIME=75
 readonly GATE_WALK='take-images:1 backup:1 restart:1 put-back-agent:1 clone-agent:1 fail-over:1'
 readonly SLOW_WALKS=(
     --replay 'take-images:1 months-pass:1 put-back-agent:1'
+    --replay 'take-images:1 months-pass:1 put-back-agent:1 restart-journal:766'
     --replay 'take-images:1 months-pass:1 put-back-depot:21'
     --replay 'backup-set:1 recover-coordinator:1 backup-set:1'
     --replay 'move:1 backup-set:1 back-up-state:1 forbid-country:4 recover-coordinator:6'

@@ -198,6 +198,8 @@ def resume(world: World, _: Random) -> None:
 def restart_journal(world: World, dice: Random) -> None:
     source = dice.choice(SOURCES)
     world.cluster.run(f"source set {source} --no-continuous --yes")
+    # Only a connected agent starts a journal. One that was put back to an old image may need a new certificate first.
+    runbooks.renew_if_locked_out(world, world.agent)
     world.cluster.insist_on(f"source set {source} --continuous --rpo 1m --every 1h --yes")
 
 
