@@ -18,6 +18,11 @@ fn path(name: &str) -> String {
     format!("{DIRECTORY}/{name}")
 }
 
+/// Keeps the disk of a directory that has an owner from writing into its mount point after an unmount.
+pub fn while_mounted(disk: RealDisk) -> Result<RealDisk, DiskError> {
+    disk.with_mount_marker(&path(OWNER))
+}
+
 /// Reads a file, if it exists.
 pub fn read(storage: &Storage, name: &str) -> Result<Option<Vec<u8>>, BackendError> {
     match storage {

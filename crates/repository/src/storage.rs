@@ -8,6 +8,7 @@ use std::sync::Arc;
 use strongroom_platform::disk::{Disk as _, DiskError, RealDisk};
 
 use crate::backend::{Backend, BackendError, DirectoryBackend, Entries, ObjectBackend};
+use crate::host_files;
 
 /// One level of the tree. It need not exist.
 #[derive(Clone)]
@@ -60,7 +61,8 @@ impl Storage {
     pub fn open(&self) -> Result<RepositoryFiles, BackendError> {
         Ok(match self {
             Self::Directory(directory) => {
-                let local = Arc::new(DirectoryBackend::new(Arc::new(RealDisk::open(directory)?)));
+                let disk = host_files::while_mounted(RealDisk::open(directory)?)?;
+                let local = Arc::new(DirectoryBackend::new(Arc::new(disk)));
                 RepositoryFiles { backend: Arc::clone(&local) as _, local: Some(local) }
             }
             Self::Store(store) => RepositoryFiles { backend: Arc::clone(store) as _, local: None },

@@ -3,6 +3,7 @@
 use super::store::{Store, TAKE_OVER, is_url, not_mounted, open_bucket, owner_id};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use strongroom_repository::host_files;
 use strongroom_repository::storage::Storage;
 
 use strongroom_core::error::Code;
@@ -48,11 +49,12 @@ impl DepotStorage {
     }
 
     fn in_directory(directory: &Path, missing: String) -> Result<Self, Failure> {
-        let disk = match open_disk(directory) {
+        let disk = match RealDisk::open(directory).and_then(RealDisk::for_its_owner).and_then(host_files::while_mounted)
+        {
             Err(DiskError::NotFound { .. }) => return Err(Failure::new(Code::NoRoom, missing)),
             opened => opened.attempt(|| format!("can't open the depot {}", directory.display()))?,
         };
-        let backend = Arc::new(DirectoryBackend::new(disk));
+        let backend = Arc::new(DirectoryBackend::new(Arc::new(disk)));
         Ok(Self { backend, store: None, name: directory.display().to_string() })
     }
 

@@ -116,7 +116,13 @@ impl Store {
             .map_err(|error| failed(format!("can't read from {}", self.storage), error))
     }
 
-    pub(crate) fn write(&self, name: &str, bytes: Vec<u8>) -> Result<(), Failure> {
+    /// Writes a file, unless the store is no longer mounted or no longer belongs to the room with this id.
+    pub(crate) fn write_as_owner(&self, id: &str, name: &str, bytes: Vec<u8>) -> Result<(), Failure> {
+        self.require_owner(id)?;
+        self.write(name, bytes)
+    }
+
+    fn write(&self, name: &str, bytes: Vec<u8>) -> Result<(), Failure> {
         let written = host_files::write(&self.storage, name, bytes);
         written.map_err(|error| failed(format!("can't write to {}", self.storage), error))
     }
@@ -181,4 +187,69 @@ pub(crate) fn is_same_volume(one: &Path, other: &Path) -> bool {
     use std::os::unix::fs::MetadataExt as _;
     let device = |path: &Path| path.ancestors().find_map(|it| it.metadata().ok()).map(|it| it.dev());
     device(one) == device(other)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use strongroom_core::id::{DomainId, PackId, SourceId};
+    use strongroom_repository::backend::Backend;
+
+    use super::*;
+    use crate::room::storage::DepotStorage;
+
+    fn claimed_store(parent: &Path) -> Store {
+        let store = Store::open(parent.join("nas").to_str().unwrap()).unwrap();
+        store.create_directory().unwrap();
+        store.claim("this room").unwrap();
+        store
+    }
+
+    /// Runs the work while an empty mount point replaces the store, and checks that it stays empty.
+    fn while_unmounted(store: &Store, work: impl FnOnce()) {
+        let mount_point = store.directory().unwrap();
+        let volume = mount_point.with_file_name("unmounted");
+        fs::rename(mount_point, &volume).unwrap();
+        fs::create_dir(mount_point).unwrap();
+        work();
+        assert_eq!(fs::read_dir(mount_point).unwrap().count(), 0);
+        fs::rename(volume, mount_point).unwrap();
+    }
+
+    /// Which of the different kinds of write succeed.
+    fn writes(backend: &dyn Backend) -> [bool; 5] {
+        [
+            backend.put_pack(PackId([1; _])).is_ok(),
+            backend.put_manifest(SourceId([2; _]), 1, b"manifest").is_ok(),
+            backend.put_keyring(DomainId([3; _]), b"keyring").is_ok(),
+            backend.replace_format(b"format").is_ok(),
+            backend.ensure_durable().is_ok(),
+        ]
+    }
+
+    #[test]
+    fn an_open_store_writes_nothing_into_its_mount_point_and_continues_when_it_returns() {
+        let opened_by_daemon: fn(&Store) -> Arc<dyn Backend> = |store| store.storage().open().unwrap().backend;
+        let opened_by_command = |store: &Store| DepotStorage::in_store(store).unwrap().backend;
+        for open in [opened_by_daemon, opened_by_command] {
+            let parent = tempfile::tempdir().unwrap();
+            let store = claimed_store(parent.path());
+            let backend = open(&store);
+            while_unmounted(&store, || assert_eq!(writes(backend.as_ref()), [false; 5]));
+            assert_eq!(writes(backend.as_ref()), [true; 5]);
+        }
+    }
+
+    #[test]
+    fn a_host_file_is_not_written_after_an_unmount_or_a_takeover() {
+        let parent = tempfile::tempdir().unwrap();
+        let store = claimed_store(parent.path());
+        let write = |bytes: &[u8]| store.write_as_owner("this room", "file", bytes.to_vec()).map_err(|it| it.code());
+        assert_eq!(write(b"first"), Ok(()));
+        while_unmounted(&store, || assert_eq!(write(b"second"), Err(Code::NoRoom)));
+        store.claim("another room").unwrap();
+        assert_eq!(write(b"third"), Err(Code::RoomExists));
+        assert_eq!(store.read("file").unwrap().unwrap(), b"first");
+    }
 }

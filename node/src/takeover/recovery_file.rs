@@ -89,7 +89,8 @@ impl Target {
         }
         let (store, id) = (Store::open(&self.location)?, owner_id(root)?);
         store.require_owner(&id)?;
-        if store.owner()?.is_none() {
+        // Only a bucket can lack an owner. A directory without one has just been unmounted.
+        if store.directory().is_none() && store.owner()?.is_none() {
             store.claim(&id)?;
         }
         if may_wait && self.is_behind(client, &store)? {
@@ -104,7 +105,8 @@ impl Target {
         let events = count(&look(state.as_slice()).attempt(what)?.1, Counter::AuditEvents).attempt(what)?;
         let fingerprint = local.fingerprint(events);
         let description = self.describe(client, root, &settings, local, &state)?;
-        store.write(format::FILE, format::encode(&description, &state, &keyring, client.entropy.as_ref())?)?;
+        let file = format::encode(&description, &state, &keyring, client.entropy.as_ref())?;
+        store.write_as_owner(&id, format::FILE, file)?;
         home.write(&self.marker(), &fingerprint).attempt(what).map(|()| true)
     }
 

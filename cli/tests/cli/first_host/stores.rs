@@ -40,7 +40,8 @@ fn a_later_store_gets_all_history_and_its_absence_is_an_outage() {
     place.run(&["backup", "cmdb", "--timeout", "5"]).ended_with(4);
     wait_for(&place, "the alert", || webhook.events("warning").iter().any(|it| it["kind"] == "store_unavailable"));
     assert!(!place.run(&["status"]).out.contains("strongroom token"));
-    assert_eq!(std::fs::read_dir(place.path("nas")).unwrap().count(), 0);
+    let written: Vec<_> = std::fs::read_dir(place.path("nas")).unwrap().collect();
+    assert!(written.is_empty(), "{written:?}");
     std::fs::rename(place.path("unmounted"), place.path("nas")).unwrap();
     wait_for_copies(&place, 3, 2);
     wait_for(&place, "the end of the outage", || !place.run(&["status"]).out.contains("is not mounted"));

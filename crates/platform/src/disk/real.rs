@@ -29,6 +29,8 @@ pub struct RealDisk {
     poison: Poison,
     /// The user and group that are to own new files and directories. If `None`, their creator owns them.
     new_file_owner: Option<(u32, u32)>,
+    /// A file whose absence means that the volume is no longer mounted.
+    mount_marker: Option<PathBuf>,
 }
 
 impl RealDisk {
@@ -40,12 +42,12 @@ impl RealDisk {
             let source = io::Error::from(io::ErrorKind::NotADirectory);
             return Err(DiskError::from_io(DiskOp::List, &root, source));
         }
-        Ok(Self { root, poison: Poison::default(), new_file_owner: None })
+        Ok(Self { root, poison: Poison::default(), new_file_owner: None, mount_marker: None })
     }
 
     /// Opens a directory, durably creating it and any missing parents first.
     pub fn create(root: impl Into<PathBuf>) -> Result<Self, DiskError> {
-        let disk = Self { root: root.into(), poison: Poison::default(), new_file_owner: None };
+        let disk = Self { root: root.into(), poison: Poison::default(), new_file_owner: None, mount_marker: None };
         let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
         let mut missing: Vec<&Path> = disk.root.ancestors().take_while(is_missing).collect();
         missing.reverse();
@@ -62,6 +64,19 @@ impl RealDisk {
         let stat = fs::metadata(&self.root).map_err(|source| DiskError::from_io(DiskOp::List, &self.root, source))?;
         let has_other_owner = geteuid().is_root() && stat.uid() != 0;
         Ok(Self { new_file_owner: has_other_owner.then(|| (stat.uid(), stat.gid())), ..self })
+    }
+
+    /// If this file exists now, creates no file or directory while it is missing. The root directory is then an empty
+    /// mount point, and whatever is written there disappears when the volume returns.
+    pub fn with_mount_marker(self, path: &str) -> Result<Self, DiskError> {
+        let mount_marker = self.exists(path)?.then(|| self.root.join(path));
+        Ok(Self { mount_marker, ..self })
+    }
+
+    fn require_mounted(&self, op: DiskOp) -> Result<(), DiskError> {
+        let failed = |source| DiskError::from_io(op, &self.root, source);
+        let is_mounted = self.mount_marker.as_deref().map_or(Ok(true), Path::try_exists).map_err(failed)?;
+        if is_mounted { Ok(()) } else { Err(failed(io::Error::other("it is not mounted"))) }
     }
 
     /// The path of the root directory.
@@ -144,6 +159,7 @@ impl Disk for RealDisk {
     fn create_new(&self, path: &str) -> Result<Box<dyn DiskFile>, DiskError> {
         let path = self.file(path)?;
         self.poison.check(&path)?;
+        self.require_mounted(DiskOp::CreateNew)?;
         let opened = OpenOptions::new().append(true).create_new(true).mode(FILE_MODE).open(&path);
         let owned = opened.and_then(|file| self.set_owner(file));
         let file = owned.map_err(|source| DiskError::from_io(DiskOp::CreateNew, &path, source))?;
@@ -201,6 +217,7 @@ impl Disk for RealDisk {
         self.poison.check(&path)?;
         for (parent, dir) in iter::once("").chain(path::ancestors(dir)).zip(path::ancestors(dir)) {
             let path = self.root.join(dir);
+            self.require_mounted(DiskOp::CreateDirAll)?;
             match make_dir(&path) {
                 Ok(()) => {
                     if let Some((user, group)) = self.new_file_owner {
