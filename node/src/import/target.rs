@@ -23,14 +23,17 @@ use super::ImportRequest;
 use crate::layout;
 use crate::layout::HostLayout;
 use crate::room::create::{Inheritance, NewRoom};
+use crate::room::settings::Settings;
 use crate::room::storage::{DepotStorage, RoomDepot};
+use crate::room::store::{Store, owner_id};
 
 /// Writes one source into a repository.
 type Write<'a> = &'a dyn Fn(&BundledSource, &Depot) -> Result<(), Failure>;
 
 pub(super) enum Target {
-    /// The repository that the sources of a stopped room share. It may have been lost.
-    Room { root: PathBuf, url: Option<String>, _held: Option<FileLock> },
+    /// The repository that the sources of a stopped room share. It may have been lost. `lost_store` is its store outside
+    /// the room, if that must be given an owner again.
+    Room { root: PathBuf, url: Option<String>, lost_store: Option<Store>, _held: Option<FileLock> },
     /// The storage of a depot daemon, or a copy of one.
     Depot { location: PathBuf, repositories: Vec<Repository>, _held: Option<FileLock> },
     /// A room that is created for the bundle's keys.
@@ -51,7 +54,8 @@ impl Target {
         if is_new_room {
             return Self::new_room(client, request.jurisdiction, sources);
         }
-        if let Some(location) = request.depot {
+        let lost_store = request.depot.and_then(|location| lost_store(client, location));
+        if let Some(location) = request.depot.filter(|_| lost_store.is_none()) {
             return Self::depot(&role_directory(location, "depot"), None);
         }
         if client.has_scheduler() {
@@ -67,9 +71,12 @@ impl Target {
                 "Let the import create a room for it: strongroom --room NEW_DIRECTORY bundle import DIRECTORY --key FILE",
             ));
         }
+        if let Some(location) = url.as_deref().filter(|_| lost_store.is_none()) {
+            require_own_store(&root, location)?;
+        }
         match per_source {
             Some(directory) => Self::depot(&directory, held),
-            None => Ok(Self::Room { root, url, _held: held }),
+            None => Ok(Self::Room { root, url, lost_store, _held: held }),
         }
     }
 
@@ -185,8 +192,28 @@ impl Target {
             let depot = depot.attempt(what)?;
             write(source, &depot).and_then(|()| mark_pruned(source, &depot))?;
         }
+        if let Self::Room { root, lost_store: Some(store), .. } = &self {
+            store.claim(&owner_id(root)?)?;
+        }
         Ok(())
     }
+}
+
+/// The room's store, if it is the directory that the user has named and has no owner file.
+fn lost_store(client: &Client, named: &Path) -> Option<Store> {
+    let store = Store::open(&Settings::of_room(&client.room_path().ok()?).ok()??.depot?).ok()?;
+    let is_named = store.directory()? == std::path::absolute(named).ok()?;
+    (is_named && store.owner().ok()?.is_none()).then_some(store)
+}
+
+/// A lost directory looks like one that is not mounted, so only the user can say which it is.
+fn require_own_store(root: &Path, location: &str) -> Result<(), Failure> {
+    Store::open(location)?.require_owner(&owner_id(root)?).map_err(|failure| match failure.code() {
+        Code::NoRoom => failure.advise(format!(
+            "Mount {location}. If it is mounted and its files are lost, name it with --depot to fill it again."
+        )),
+        _ => failure,
+    })
 }
 
 fn format(source: &BundledSource) -> DepotFormat {

@@ -79,6 +79,27 @@ fn a_first_depot_in_a_directory_is_never_filled_while_it_is_not_mounted() {
 }
 
 #[test]
+fn a_bundle_fills_an_empty_store_only_if_it_is_named_and_backups_then_continue() {
+    let place = Place::with_sample_in(&["--depot", "nas"]);
+    place.run(&["backup", "cmdb"]).done();
+    place.run(&["bundle", "create", "cmdb", "--output", "offline"]).done();
+    place.run(&["bundle", "import", "offline"]).done();
+    std::fs::remove_dir_all(place.path("nas")).unwrap();
+    assert_prints(&place.run(&["bundle", "import", "offline"]).ended_with(10), &["is not mounted", "--depot"]);
+    std::fs::create_dir(place.path("nas")).unwrap();
+    place.run(&["bundle", "import", "offline"]).ended_with(10);
+    place.run(&["bundle", "import", "offline", "--depot", "nas/", "--plan"]).done();
+    assert_eq!(std::fs::read_dir(place.path("nas")).unwrap().count(), 0);
+
+    place.run(&["bundle", "import", "offline", "--depot", "nas"]).done();
+    place.day(1);
+    place.run(&["backup", "cmdb"]).done();
+    assert_eq!(place.snapshots().len(), 2);
+    place.run(&["verify", "--read-data"]).done();
+    assert!(place.path("nas/host/recovery").exists());
+}
+
+#[test]
 fn a_store_that_cannot_be_used_is_refused() {
     let (place, other) = (Place::with_sample(), Place::with_sample_in(&["--depot", "nas"]));
     let add = |name: &str, location: &str| place.run(&["depot", "add", name, location]);
